@@ -36,7 +36,7 @@ export async function copyChat(mainstem: Mainstem, db: Database, name: string): 
   const [, user, , id] = name.split("/").map(decodeURIComponent)
   if (id.includes("\0")) return // PostgreSQL would refuse this ID at each retry.
   const prefix = path`users/${user}/chats/`
-  const chats = createChats(mainstem, { prefix, history: true, context: "store", fileUrls: [], commonFiles: true })
+  const chats = createChats(mainstem, { prefix })
   try {
     await copyBranch(chats, db, user, id)
     for (const branch of await chats.branches(id, { limit: Infinity })) await copyBranch(chats, db, user, id, branch.id)

@@ -1,4 +1,4 @@
-import { NotFoundError, path, Reader } from "@mainstem/sdk/browser"
+import { NotFoundError, path, Reader, WriterFailedError } from "@mainstem/sdk/browser"
 
 const reader = new Reader({ url: document.body.dataset.nodes.split(",") })
 const name = path`jobs/${new URLSearchParams(location.search).get("job")}`
@@ -16,9 +16,9 @@ try {
     lastLine.before(lines.map((line) => `${visible(line)}\n`).join(""))
     lastLine.data = visible(rest)
   }
-  const died = (await reader.info(name))?.closeReason === "lease_expired"
-  status.textContent = died ? "The job died." : "The job has ended."
+  status.textContent = "The job has ended."
 } catch (error) {
-  const isMissing = error instanceof NotFoundError
-  status.textContent = isMissing ? "There is no such log." : error.message
+  if (error instanceof WriterFailedError) status.textContent = "The job died."
+  else if (error instanceof NotFoundError) status.textContent = "There is no such log."
+  else status.textContent = error.message
 }

@@ -53,7 +53,7 @@ for (const user of users) assert.equal((await all(mainstem.list(path`users/${use
 await assert.rejects(all(mainstem.list("users/")), /the folder of one user/)
 
 // Chats. That of u1 has more entries than one append of the package.
-const chatsOf = (user) => createChats(mainstem, { history: true, context: "store", prefix: path`users/${user}/chats/` })
+const chatsOf = (user) => createChats(mainstem, { prefix: path`users/${user}/chats/` })
 const question = (id) => ({ id, role: "user", parts: [{ type: "text", text: id }] })
 async function history(user) {
   const texts = []

@@ -16,12 +16,12 @@ import (
 
 var update = flag.Bool("update", false, "write the tables of docs/chat-routes.md")
 
-// routesSpec is the part of sdk/chat-routes.json that the manual shows. A status is 0 if its package never sends it.
+// routesSpec is the part of sdk/chat-routes.json that the manual shows.
 type routesSpec struct {
 	Routes  []struct{ Request, Purpose string }
 	Reasons map[string]struct {
-		JavaScript, Python int
-		Cause              string
+		Status      int
+		Only, Cause string
 	}
 }
 
@@ -38,7 +38,7 @@ func TestTablesOfChatRoutesFollowTheSpecification(t *testing.T) {
 	}
 	for _, reason := range slices.Sorted(maps.Keys(spec.Reasons)) {
 		row := spec.Reasons[reason]
-		reasons = append(reasons, fmt.Sprintf("| `%s` | %s | %s |", reason, statusCell(row.JavaScript, row.Python), row.Cause))
+		reasons = append(reasons, fmt.Sprintf("| `%s` | %s | %s |", reason, statusCell(row.Status, row.Only), row.Cause))
 	}
 	page := readDoc(t, name)
 	want := withRows(t, page, "| request | purpose |\n|---|---|\n", routes)
@@ -52,16 +52,8 @@ func TestTablesOfChatRoutesFollowTheSpecification(t *testing.T) {
 	}
 }
 
-func statusCell(javascript, python int) string {
-	switch {
-	case javascript == python:
-		return fmt.Sprint(python)
-	case python == 0:
-		return fmt.Sprintf("%d, only in JavaScript", javascript)
-	case javascript == 0:
-		return fmt.Sprintf("%d, only in Python", python)
-	}
-	return fmt.Sprintf("%d in JavaScript, %d in Python", javascript, python)
+func statusCell(status int, only string) string {
+	return fmt.Sprint(status) + map[string]string{"javascript": ", only in JavaScript", "python": ", only in Python"}[only]
 }
 
 // withRows replaces the rows of the table that begins with head.

@@ -23,7 +23,6 @@ const withoutOwnOptions = [
   "MainstemPubSub.publish", // Only Mastra passes them.
   "ClaudeSessionStore.listSubkeys", // Only the Claude Agent SDK passes them.
   "Steering.steer", // The package passes them to the AI SDK.
-  "RetryOptions", // It repeats members of RunsOptions.
 ]
 
 /** Returns the exports of all entry points, the types that they mention, and the members of both, by their key. */

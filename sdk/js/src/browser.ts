@@ -11,6 +11,7 @@ export {
   PermissionError,
   TokenExpiredError,
   UnavailableError,
+  WriterFailedError,
   WrongUrlError,
 } from "./errors.ts"
 export type { Labels } from "./labels.ts"

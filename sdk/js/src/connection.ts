@@ -12,7 +12,7 @@ import {
 import { Failover } from "./failover.ts"
 import { escapeName } from "./names.ts"
 import { type Reply, responseWith, WholeReply } from "./replies.ts"
-import { defaultRetryMs, isRepeatable, isTemporary, lacksReaders, pauseMs, refusesLabels, uploadMs } from "./retries.ts"
+import { defaultRetryMs, isRepeatable, isTemporary, lacksReaders, pauseMs, uploadMs } from "./retries.ts"
 import { childOf, readableOf, sleep, unlessAborted, valuesOf } from "./streams.ts"
 import { times } from "./times.ts"
 
@@ -96,17 +96,15 @@ export interface RequestOptions extends RequestInit {
   silenceMs?: number
   /** The request continues an operation, so the last result of the token function is sufficient. */
   keepsToken?: boolean
-  /** The caller has another way after a failure, so the request is not retried. */
-  isOnce?: true
 }
 
-// Without a reason, the abort at the end of each request would create an error with a stack trace.
 /** The bytes from `start` to before `end`. */
 export interface Part {
   start: number
   end: number
 }
 
+// Without a reason, the abort at the end of each request would create an error with a stack trace.
 const finished = new Error("The request has ended.")
 
 /**
@@ -208,7 +206,7 @@ export class Connection {
         continue
       }
       if (status === 413 && (await this.makeRoom?.(await response!.clone().text(), init.body))) continue
-      if (response && (!isTemporary(response.status) || (await refusesLabels(headers, response)))) return response
+      if (response && !isTemporary(response.status)) return response
       if (response && path.includes("live=") && (await lacksReaders(response))) this.fullAt = performance.now()
 
       refreshed = false
@@ -222,7 +220,7 @@ export class Connection {
       if (!limited) this.#failover.leave(node)
       const triedAll = ++failures >= this.nodes.length
       const retryMs = retrySeconds === undefined ? defaultRetryMs(this.#contacted) : retrySeconds * 1000
-      const isFinal = init.isOnce ?? ((!token || bearer) && !isRepeatable(init.method, headers))
+      const isFinal = (!token || bearer) && !isRepeatable(init.method, headers)
       if (isFinal || (triedAll && Date.now() - firstFailure >= Math.min(retryMs, retryMsMax))) {
         if (response) return response
         throw error
@@ -231,7 +229,7 @@ export class Connection {
     }
   }
 
-  // Returns a response whose body cannot break: either the whole body has arrived, or it consists of whole events.
+  // Returns a response whose body cannot break: either the whole body has arrived, or it has events and just ends.
   async #attempt(node: number, path: string, init: RequestOptions, failures: number): Promise<Response | WholeReply> {
     const url = this.nodes[node] + path
     const live = /[?&]live=(\w+)/.exec(path)?.[1]
@@ -276,7 +274,7 @@ export class Connection {
         clearTimeout(timer!)
         const events = readableOf((cancelled) => {
           cancelled.onabort = () => attempt.abort()
-          return wholeEvents(chunks(stream), init.signal)
+          return untilBreak(chunks(stream), init.signal)
         })
         return responseWith(events, response, lastUrl)
       }
@@ -345,25 +343,10 @@ async function join(chunks: AsyncIterable<Uint8Array> | Uint8Array[]): Promise<U
   return whole.length ? whole : null
 }
 
-// Passes on whole events, and a data event only together with the control event that has its offset. A broken
-// response becomes a normal end, after which the client reconnects. Mainstem ends lines with LF.
-async function* wholeEvents(chunks: AsyncIterable<Uint8Array>, signal: AbortSignal | null | undefined) {
-  const decoder = new TextDecoder()
-  let incomplete = ""
-  let data = ""
+// A broken response becomes a normal end, after which the client reconnects.
+async function* untilBreak(chunks: AsyncIterable<Uint8Array>, signal: AbortSignal | null | undefined) {
   try {
-    for await (const chunk of chunks) {
-      const events = (incomplete + decoder.decode(chunk, { stream: true })).split("\n\n")
-      incomplete = events.pop() ?? ""
-      let whole = ""
-      for (const event of events) {
-        data += `${event}\n\n`
-        if (/(^|\n)event: data\n/.test(event)) continue
-        whole += data
-        data = ""
-      }
-      if (whole) yield new TextEncoder().encode(whole)
-    }
+    yield* chunks
   } catch {
     signal?.throwIfAborted()
   }

@@ -25,7 +25,7 @@ export class MainstemError extends Error {
   readonly status: number | undefined
   /** The [reason](errors.md) of the response, such as `STREAM_CLOSED`. */
   readonly reason: string | undefined
-  /** The `cause` of the response, if its reason has several. Older nodes send none. */
+  /** The `cause` of the response, if its reason has several. */
   readonly causeCode: string | undefined
 
   constructor(message: string, details: Details = {}) {
@@ -85,6 +85,14 @@ export class LeaseExpiredError extends ClosedError {
 }
 
 /**
+ * The read has returned all messages, but the stream is incomplete: its writer has failed or died, and has left no
+ * [will](concepts.md#leases).
+ */
+export class WriterFailedError extends MainstemError {
+  override name = "WriterFailedError"
+}
+
+/**
  * The stream has a different configuration or writer, its folder is blocked, or it was recreated during a write.
  */
 export class ConflictError extends MainstemError {
@@ -124,6 +132,7 @@ shareWithCopies({
   GoneError,
   ClosedError,
   LeaseExpiredError,
+  WriterFailedError,
   ConflictError,
   InvalidRequestError,
 })

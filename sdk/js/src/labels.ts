@@ -7,8 +7,7 @@ export type Labels = Record<string, string>
 /** The option `labels` of a write. */
 export interface LabelOptions {
   /**
-   * Updates labels atomically with the write. An empty value removes its key, and other labels are unchanged. Nodes
-   * before feature level 8 ignore this option.
+   * Updates labels atomically with the write. An empty value removes its key, and other labels are unchanged.
    *
    * ```ts
    * await mainstem.append(streamName, "Done", { labels: { state: "idle", draft: "" } })

@@ -2,7 +2,8 @@
 import type { Connection, RequestOptions } from "./connection.ts"
 import { ignore, NotFoundError } from "./errors.ts"
 import type { Reply } from "./replies.ts"
-import { type Part, partsMax, type ServerEvent, SharedReads } from "./shared-reads.ts"
+import { type Part, partsMax, SharedReads } from "./shared-reads.ts"
+import type { ServerEvent } from "./sse.ts"
 import { childOf, noop, sleep, unlessAborted, within } from "./streams.ts"
 import { times } from "./times.ts"
 

@@ -1,10 +1,9 @@
 // The client for servers: it creates, appends to and deletes streams.
 import { Connection, type ConnectionOptions } from "./connection.ts"
 import { batchConsumerOf, consume, consumerOf, webhook } from "./consumer/consume.ts"
-import type { AnyHandler, CallInfo, Consumer, Handler, UncheckedHandler } from "./consumer/handler.ts"
+import type { MessageHandler, MessageInfo } from "./consumer/handler.ts"
 import type { BatchOptions, ConsumeOptions, WebhookOptions } from "./consumer/options.ts"
-import { ConflictError, ignore, ignoreExisting, InvalidRequestError, NotFoundError, PermissionError } from "./errors.ts"
-import { lacks } from "./extensions.ts"
+import { ConflictError, ignore, ignoreExisting, InvalidRequestError, NotFoundError } from "./errors.ts"
 import { checkedHeaders, contentTypeOf } from "./headers.ts"
 import { labelHeaders, type Labels } from "./labels.ts"
 import { escapeId } from "./message-ids.ts"
@@ -14,7 +13,7 @@ import { encode, encodeAll, headersOf, Producer, type WriteOptions } from "./pro
 import { type Abortable, infoOf, listPath, noRules, Reader, type StreamInfo } from "./reader.ts"
 import type { Reply } from "./replies.ts"
 import { Sharing } from "./sharing.ts"
-import { noop, sleep, within } from "./streams.ts"
+import { sleep, within } from "./streams.ts"
 import { times, writeTimes } from "./times.ts"
 import { type Wake, type WebhookRequest, WebhookVerifier } from "./webhooks.ts"
 import { type CreateOptions, leaseHeaders, type LeaseOptions, Writer } from "./writer.ts"
@@ -128,13 +127,10 @@ export class Mainstem extends Reader {
   readonly #creations = new Map<Promise<unknown>, string>()
   readonly #webhooks = new WebhookVerifier(this.connection)
   readonly #sharing: Sharing
-  readonly #consumers: Pick<Consumer, "reader" | "connection" | "acknowledger">
 
   constructor(options: ConnectionOptions) {
     super(options)
     this.#sharing = new Sharing(this.connection, options)
-    const acknowledger = new Connection({ ...options, token: undefined })
-    this.#consumers = { reader: this, connection: this.connection, acknowledger }
   }
 
   /**
@@ -217,12 +213,7 @@ export class Mainstem extends Reader {
   async setLabels(name: string, labels: Labels): Promise<void> {
     const headers = labelHeaders(labels)
     if (!headers["Stream-Labels"]) return
-    await this.connection.stream(name, { method: "PATCH", headers }).catch(async (error: unknown) => {
-      // An older node takes the request for a trim, and names a header or a scope that the caller does not need.
-      const isRefused = error instanceof InvalidRequestError || error instanceof PermissionError
-      if (!isRefused || !(await lacks(this.connection, "labels", name).catch(noop))) throw error
-      throw new InvalidRequestError("The cluster has no labels yet. Upgrade all its nodes.", { cause: error })
-    })
+    await this.connection.stream(name, { method: "PATCH", headers })
   }
 
   /**
@@ -230,7 +221,7 @@ export class Mainstem extends Reader {
    * everything `through` the message with a consumer's `key`. Later messages are never removed.
    *
    * In a handler, pass `{ through: key }`, which is safe even if the stream was deleted and recreated. A missing
-   * stream is not an error. It needs the `delete` scope, and indexes and keys need Mainstem 0.7.0.
+   * stream is not an error. It needs the `delete` scope.
    */
   async trim(name: string, end: { before: number | string } | { through: string }): Promise<void> {
     const { before, through }: { before?: number | string; through?: string } = { ...end }
@@ -283,12 +274,9 @@ export class Mainstem extends Reader {
     if (blocks) path += `&block=${encodeURIComponent(blockSeconds)}`
     const total: Deletion = { deleted: 0, sizeBytes: 0, withForks: 0, eraseId: undefined }
     for (let after = ""; ;) {
-      const request = this.connection.json<DeletionPage>(path + after, { method: "DELETE", signal })
-      const page = await (blocks ? this.#needingBlocks(request) : request)
+      const page = await this.connection.json<DeletionPage>(path + after, { method: "DELETE", signal })
       if (blocks && !dryRun && !page.blocked_until) {
-        throw new InvalidRequestError(
-          `${prefix} is not blocked. Upgrade the nodes, or let the proxy pass the parameter block.`,
-        )
+        throw new InvalidRequestError(`${prefix} is not blocked. Let the proxy pass the parameter block.`)
       }
       total.deleted += page.deleted
       total.sizeBytes += page.size_bytes
@@ -304,8 +292,7 @@ export class Mainstem extends Reader {
    */
   async unblockPrefix(prefix: string): Promise<boolean> {
     const path = `/v1/streams?unblock=${encodeURIComponent(escapeName(prefix))}`
-    return (await this.#needingBlocks(this.connection.json<{ unblocked: boolean }>(path, { method: "DELETE" })))
-      .unblocked
+    return (await this.connection.json<{ unblocked: boolean }>(path, { method: "DELETE" })).unblocked
   }
 
   /**
@@ -331,26 +318,16 @@ export class Mainstem extends Reader {
    *
    * [If the handler throws](guides/subscriptions.md#if-the-handler-fails), the message is retried.
    *
-   * It runs until `signal` aborts, and survives outages. It throws if the token is rejected, or if the subscription
-   * is deleted or has a different pattern, type or `wakeOn`.
+   * It runs until `signal` aborts, and survives outages. It throws if the token is rejected, if a proxy refuses the
+   * fetch request, or if the subscription is deleted or has a different pattern, type or `wakeOn`.
    */
-  consume<T = unknown>(name: string, pattern: string, handler: Handler<T>, options?: ConsumeOptions): Promise<void>
-  /** This overload cannot be called. It lets a test double pass its handler only some fields of `info`. */
-  consume<T = unknown>(name: never, pattern: string, handler: AnyHandler<T>, options?: ConsumeOptions): Promise<void>
-  /** This overload does the same for spies and wrappers, which use `Parameters`. */
-  consume<T = unknown>(
-    name: string,
-    pattern: string,
-    handler: UncheckedHandler<T>,
-    options?: ConsumeOptions,
-  ): Promise<void>
   async consume<T = unknown>(
     name: string,
     pattern: string,
-    handler: Handler<T>,
+    handler: MessageHandler<T>,
     options: ConsumeOptions = {},
   ): Promise<void> {
-    await consume(consumerOf(this.#consumers, name, handler, options), pattern, options)
+    await consume(consumerOf(this.connection, name, handler, options), pattern, options)
   }
 
   /**
@@ -369,16 +346,15 @@ export class Mainstem extends Reader {
    * message counts as an attempt, and the worker then retries that message alone. A `RetryAfterError` delays the
    * stream, and does not shrink the batch.
    *
-   * Batch boundaries can change on redelivery, so deduplicate by message. Below feature level 12, each call gets
-   * one message.
+   * Batch boundaries can change on redelivery, so deduplicate by message.
    */
   async consumeBatches<T = unknown>(
     name: string,
     pattern: string,
-    handler: (messages: T[], infos: CallInfo[]) => unknown,
+    handler: (messages: T[], infos: MessageInfo[]) => unknown,
     options: BatchOptions = {},
   ): Promise<void> {
-    await consume(batchConsumerOf(this.#consumers, name, handler, options), pattern, options)
+    await consume(batchConsumerOf(this.connection, name, handler, options), pattern, options)
   }
 
   /**
@@ -395,27 +371,10 @@ export class Mainstem extends Reader {
    */
   webhook<T = unknown>(
     name: string,
-    handler: Handler<T>,
-    options?: WebhookOptions,
-  ): (request: WebhookRequest) => Promise<Response>
-  /** This overload cannot be called. It lets a test double pass its handler only some fields of `info`. */
-  webhook<T = unknown>(
-    name: never,
-    handler: AnyHandler<T>,
-    options?: WebhookOptions,
-  ): (request: WebhookRequest) => Promise<Response>
-  /** This overload does the same for spies and wrappers, which use `Parameters`. */
-  webhook<T = unknown>(
-    name: string,
-    handler: UncheckedHandler<T>,
-    options?: WebhookOptions,
-  ): (request: WebhookRequest) => Promise<Response>
-  webhook<T = unknown>(
-    name: string,
-    handler: Handler<T>,
+    handler: MessageHandler<T>,
     options: WebhookOptions = {},
   ): (request: WebhookRequest) => Promise<Response> {
-    return webhook(consumerOf(this.#consumers, name, handler, options), this.#webhooks, options)
+    return webhook(consumerOf(this.connection, name, handler, options), this.#webhooks, options)
   }
 
   /**
@@ -437,15 +396,6 @@ export class Mainstem extends Reader {
     return this.#webhooks.verify(request)
   }
 
-  /** Explains why an older node refuses the parameter of a request. */
-  #needingBlocks<T>(request: Promise<T>): Promise<T> {
-    return request.catch(async (error: unknown) => {
-      if (!(error instanceof InvalidRequestError)) throw error
-      if (!(await lacks(this.connection, "blocks", "any").catch(noop))) throw error
-      throw new InvalidRequestError("The cluster cannot block folders yet. Upgrade all its nodes.", { cause: error })
-    })
-  }
-
   #put(name: string, options: CreateOptions, lease?: Record<string, string>): Promise<Reply> {
     const headers: Record<string, string> = {
       ...lease,
@@ -458,14 +408,9 @@ export class Mainstem extends Reader {
     this.#creations.set(created, escapeName(name))
     return created
       .finally(() => this.#creations.delete(created))
-      .catch(async (error: unknown) => {
-        const differs = error instanceof ConflictError && error.reason === "CONFIG_MISMATCH"
-        if (!differs || new Headers(headers).has("Stream-Closed")) throw error
-        // An older node names no cause, so the stream itself must show it.
-        const isClosed = error.causeCode
-          ? error.causeCode === "CLOSED"
-          : (await this.info(name).catch(() => undefined))?.closed
-        if (!isClosed) throw error
+      .catch((error: unknown) => {
+        const isClosed = error instanceof ConflictError && error.causeCode === "CLOSED"
+        if (!isClosed || new Headers(headers).has("Stream-Closed")) throw error
         throw new ConflictError(`${name} exists and is closed. Use a new name, or delete the stream first.`, error)
       })
   }

@@ -1,19 +1,10 @@
 // Message IDs, with which the server deduplicates appends.
-import type { Connection } from "./connection.ts"
 import { InvalidRequestError } from "./errors.ts"
-import { lacks } from "./extensions.ts"
-import { sleep } from "./streams.ts"
-import { times } from "./times.ts"
 
 // A node accepts 256 IDs in an append, and many proxies refuse a header above 8 KiB.
 const idsMax = 256
 const headerLengthMax = 4096
 const idBytesMax = 1024
-// A new cluster needs a moment to reach its feature level.
-const probesMax = 4
-
-// The connections whose last append with IDs was confirmed.
-const confirmed = new WeakSet<Connection>()
 
 /** Returns an ID in the form for its header. */
 export function escapeId(id: unknown): string {
@@ -46,28 +37,11 @@ export class IdList {
   }
 }
 
-/** Sends an append with IDs, which an older node would ignore. */
-export async function withIds<T extends { duplicates?: boolean[] | undefined }>(
-  connection: Connection,
-  name: string,
-  send: () => Promise<T>,
-): Promise<T> {
-  for (let probes = 1; !confirmed.has(connection) && (await lacks(connection, "message-ids", name)); probes++) {
-    if (probes === probesMax) {
-      throw new InvalidRequestError(
-        "The cluster does not support message IDs. Upgrade all its nodes, and remove cluster.max_feature_level.",
-      )
-    }
-    await sleep(times.beatMs)
-  }
-  const stored = await send()
-  if (!stored.duplicates) {
-    confirmed.delete(connection)
-    throw new InvalidRequestError(
-      "The append was stored, but the server has not confirmed its ID, so it may be a duplicate. " +
-        "Upgrade all nodes, and let each proxy pass Stream-Message-Ids and Stream-Duplicate.",
-    )
-  }
-  confirmed.add(connection)
-  return stored
+/** Throws unless the server has confirmed the IDs of a stored append. A proxy can drop their header. */
+export function checkConfirmed<T extends { duplicates?: boolean[] | undefined }>(stored: T): T {
+  if (stored.duplicates) return stored
+  throw new InvalidRequestError(
+    "The append was stored, but the server has not confirmed its ID, so it may be a duplicate. " +
+      "Let each proxy pass Stream-Message-Ids and Stream-Duplicate.",
+  )
 }

@@ -35,6 +35,11 @@ export function canonicalName(name: string): string {
   return escapeName(name).split("/").map(unescape).map(encodeURIComponent).join("/")
 }
 
+/** Reports whether a name is in a folder, or is this folder, in any spelling. */
+export function isBelow(name: string, folder: string): boolean {
+  return canonicalName(name).startsWith(canonicalName(folder))
+}
+
 /** Reports whether no stream can have this name. The nodes decode the escapes that a path does not need. */
 export function isTooLong(name: string): boolean {
   const shorten = (escape: string) => (/[\w\-.~:@!$&'()*+,;=]/.test(unescape(escape)) ? unescape(escape) : escape)

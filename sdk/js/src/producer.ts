@@ -2,7 +2,7 @@
 import type { Connection } from "./connection.ts"
 import { InvalidRequestError, MainstemError, NotFoundError, shareWithCopies } from "./errors.ts"
 import { labelHeaders, type LabelOptions } from "./labels.ts"
-import { IdList, withIds } from "./message-ids.ts"
+import { checkConfirmed, IdList } from "./message-ids.ts"
 import { bodyOf, bytesOf, type Encoded, isJson, jsonType } from "./payload.ts"
 import { isWorker, type Sharing, type Stored } from "./sharing.ts"
 import { within } from "./streams.ts"
@@ -299,7 +299,7 @@ export class Producer {
       this.#options.sharing.store({ name, headers, body, keepsToken, wasQueued, wasCollected, isAlone }, (headers) =>
         this.#connection.stream(name, { method: "POST", headers, body, keepsToken }),
       )
-    const post = append.ids ? () => withIds(this.#connection, name, store) : store
+    const post = append.ids ? () => store().then(checkConfirmed) : store
     return post().catch(async (error: unknown) => {
       if (!create || !(error instanceof NotFoundError)) throw error
       await create()

@@ -1,13 +1,14 @@
 // The client that reads and lists streams.
 import { Connection, type ConnectionOptions, isEventStream, type RequestOptions } from "./connection.ts"
-import { ClosedError, ignore, InvalidRequestError, NotFoundError, WrongUrlError } from "./errors.ts"
+import { ClosedError, ignore, InvalidRequestError, NotFoundError, WriterFailedError, WrongUrlError } from "./errors.ts"
 import type { Labels } from "./labels.ts"
 import { type LiveRead, LiveReads, whenCreated, whileHidden } from "./live-reads.ts"
 import { canonicalName, escapeName } from "./names.ts"
 import { canPass, isLost, isOvertaken, survivingEnd } from "./persistence.ts"
-import { type Reply, WholeReply } from "./replies.ts"
-import { type Control, eventsOf, type ServerEvent } from "./shared-reads.ts"
-import { childOf, noop, sleep } from "./streams.ts"
+import { type Reply, responseWith, WholeReply } from "./replies.ts"
+import type { Control } from "./shared-reads.ts"
+import { eventsOf, type ServerEvent, wholeEventsOf } from "./sse.ts"
+import { childOf, noop, readableOf, sleep } from "./streams.ts"
 import { backoffMs, times } from "./times.ts"
 
 /** Where a read begins. The option [`from`](#from) explains each value. */
@@ -84,6 +85,8 @@ export interface Batch<T> {
   upToDate: boolean
   /** Whether this is the last batch of a closed stream. */
   closed: boolean
+  /** The last batch has it if the writer has failed or died, so that the stream is incomplete. */
+  closeReason?: "lease_expired"
 }
 
 /** The result of `reader.page`. */
@@ -111,7 +114,7 @@ export interface StreamMetadata extends StreamInfo {
   labels: Labels
   /**
    * [Why the stream was closed](http-api.md#why-a-stream-was-closed). It is `undefined` if the stream is
-   * open, or was closed before feature level 8.
+   * open, or has recorded no reason.
    */
   closeReason: CloseReason | undefined
   /** Set with `lease_expired`: `failure` if a client reported one, or `expiry` if the lease timed out. */
@@ -132,7 +135,7 @@ export interface StreamEntry {
   close_reason?: CloseReason
   /** See `closeCause` in `reader.info`. */
   close_cause?: "failure" | "expiry" | "unknown"
-  /** The labels. They are missing only on nodes before feature level 8. */
+  /** The labels. */
   labels?: Labels
   /** When the stream was created. */
   created_at: string
@@ -208,6 +211,9 @@ interface Listing {
   next?: string
 }
 
+// The last batches of failed streams whose last message is the will.
+const endsWithWill = /* @__PURE__ */ new WeakSet<object>()
+
 /** With this header, a rule of the server neither creates a missing stream nor waits for it. */
 export const noRules = { "Stream-Rules": "none" }
 
@@ -232,11 +238,14 @@ export class Reader {
    *   console.log(message.text)
    * }
    * ```
+   *
+   * If the writer has failed or died, the last message is its [will](concepts.md#leases). Without a will, the loop
+   * throws a `WriterFailedError` after the last message. `text` and `readBytes` do the same.
    */
-  async *messages<T = unknown>(name: string, options?: ReadOptions): AsyncGenerator<T, void> {
-    for await (const batch of this.read<T>(name, options)) {
+  async *messages<T = unknown>(name: string, options: ReadOptions = {}): AsyncGenerator<T, void> {
+    for await (const batch of this.#wholeStream<T>(name, options, false)) {
       for (const message of batch.messages) {
-        if (options?.signal?.aborted) return
+        if (options.signal?.aborted) return
         yield message
       }
     }
@@ -244,7 +253,8 @@ export class Reader {
 
   /**
    * Like `messages`, with the same options, but yields batches with their position. Save a batch's `offset` to resume
-   * from it later. A batch can be empty.
+   * from it later. A batch can be empty. If the writer has failed, the loop does not throw, but the last batch has a
+   * `closeReason`.
    *
    * ```ts
    * for await (const { messages, offset } of reader.read(streamName)) {
@@ -268,7 +278,7 @@ export class Reader {
    */
   async *text(name: string, options: ReadOptions = {}): AsyncGenerator<string, void> {
     const decoder = new TextDecoder("utf-8", { ignoreBOM: true })
-    for await (const { messages, closed } of this.#batches<ArrayBuffer>(name, options, true)) {
+    for await (const { messages, closed } of this.#wholeStream<ArrayBuffer>(name, options, true)) {
       const text = decoder.decode(messages[0], { stream: !closed })
       if (text) yield text
     }
@@ -282,7 +292,7 @@ export class Reader {
    * ```
    */
   async *readBytes(name: string, options: ReadOptions = {}): AsyncGenerator<Uint8Array, void> {
-    for await (const { messages } of this.#batches<ArrayBuffer>(name, options, true)) {
+    for await (const { messages } of this.#wholeStream<ArrayBuffer>(name, options, true)) {
       if (messages[0]) yield new Uint8Array(messages[0])
     }
   }
@@ -355,8 +365,7 @@ export class Reader {
    * ```
    */
   async *list(prefix: string, options: ListOptions = {}): AsyncGenerator<StreamEntry, void> {
-    for await (const page of this.#listings(listPath(prefix, options), "", options.signal))
-      yield* selected(page.streams, options)
+    for await (const page of this.#listings(listPath(prefix, options), "", options.signal)) yield* page.streams
   }
 
   /**
@@ -399,7 +408,7 @@ export class Reader {
 
   /**
    * @internal Yields the events that arrive together. Unlike `follow`, it keeps no list. `filter` has further
-   * parameters, which shared requests and older nodes do not apply.
+   * parameters, which shared requests do not apply.
    */
   async *folderChanges(prefix: string, options: ListOptions, filter = ""): AsyncGenerator<FolderChange[], void> {
     const path = listPath(prefix, options) + filter
@@ -459,7 +468,10 @@ export class Reader {
     const signal = init?.signal ?? (input as Request).signal
     const { part }: RequestOptions = init ?? {} // Only this package passes it.
     const reply = await this.connection.send(request.url.slice(node.length), { method, headers, signal, body, part })
-    return reply instanceof WholeReply ? reply.toResponse() : reply
+    if (reply instanceof WholeReply) return reply.toResponse()
+    if (!isEventStream(reply)) return reply
+    const events = readableOf((cancelled) => wholeEventsOf(reply, cancelled))
+    return responseWith(events, reply, reply.url)
   }
 
   async *#listings(path: string, after: string | undefined, signal?: AbortSignal): AsyncGenerator<Listing> {
@@ -495,6 +507,16 @@ export class Reader {
         return { value: [{ type: "listing", data: await response.text() }], part }
       },
       valuesOf: (events) => [events],
+    }
+  }
+
+  // For callers that do not see the batches, and would take the end of a failed stream for that of a finished one.
+  async *#wholeStream<T>(name: string, options: ReadOptions, isText: boolean): AsyncGenerator<Batch<T>, void> {
+    for await (const batch of this.#batches<T>(name, options, isText)) {
+      yield batch
+      if (batch.closeReason && !endsWithWill.has(batch) && !options.signal?.aborted) {
+        throw new WriterFailedError(`The writer of ${name} has failed or died, so the stream is incomplete.`)
+      }
     }
   }
 
@@ -623,11 +645,9 @@ export class Reader {
       return this.connection.stream(name, { signal, keepsToken: true }, live)
     }
     let connecting: Promise<Reply> | undefined
-    let index: number | undefined // The events of older nodes have no numbers.
     for (let keepsToken = false; !connecting; keepsToken = true) {
       const batch = await batchOf<T>(await this.connection.stream(name, { signal, keepsToken }, query()), { name })
       offset = batch.offset
-      index = batch.index === undefined ? undefined : batch.index + batch.messages.length
       // The connection opens while the caller works on the stored messages.
       if (batch.upToDate && !batch.closed) {
         connecting = connect()
@@ -641,8 +661,6 @@ export class Reader {
       for await (const events of eventsOf(response)) {
         for (const { type, data } of events) if (type === "control") control = data
         for (const batch of batchesOf<T>(events)) {
-          batch.index = index
-          if (index !== undefined) index += batch.messages.length
           offset = batch.offset
           yield batch
         }
@@ -671,10 +689,9 @@ export function listPath(prefix: string, { shallow, labels = {}, withoutLabel }:
   return withoutLabel ? `${path}&without_label=${encodeURIComponent(withoutLabel)}` : path
 }
 
-// An older node ignores the filters. If it ignores `labels`, none of its streams has labels.
-function selected(entries: StreamEntry[], { labels = {}, withoutLabel }: ListOptions): StreamEntry[] {
-  if (withoutLabel) entries = entries.filter((entry) => !Object.keys(entry.labels ?? {}).includes(withoutLabel))
-  return Object.keys(labels).length ? entries.filter((entry) => entry.labels) : entries
+// A shared request lacks this filter.
+function selected(entries: StreamEntry[], { withoutLabel }: ListOptions): StreamEntry[] {
+  return withoutLabel ? entries.filter((entry) => !Object.keys(entry.labels ?? {}).includes(withoutLabel)) : entries
 }
 
 async function batchOf<T>(response: Reply, { name, isText }: { name: string; isText?: boolean }): Promise<Batch<T>> {
@@ -690,7 +707,14 @@ async function batchOf<T>(response: Reply, { name, isText }: { name: string; isT
   const index = headers.get("Stream-Index")
   const messages = isText ? [await response.arrayBuffer()].filter((bytes) => bytes.byteLength) : await response.json()
   const upToDate = headers.has("Stream-Up-To-Date")
-  return { messages: messages as T[], index: index ? +index : nextIndex, offset, closed, upToDate }
+  const batch = { messages: messages as T[], index: index ? +index : nextIndex, offset, closed, upToDate }
+  return withFailure(batch, headers.get("Stream-Close-Reason"), headers.has("Stream-Close-Will"))
+}
+
+function withFailure<T>(batch: Batch<T>, reason: string | null | undefined, hasWill: boolean | undefined): Batch<T> {
+  if (reason === "lease_expired") batch.closeReason = reason
+  if (hasWill) endsWithWill.add(batch)
+  return batch
 }
 
 function* batchesOf<T>(events: ServerEvent[]): Generator<Batch<T>> {
@@ -698,9 +722,11 @@ function* batchesOf<T>(events: ServerEvent[]): Generator<Batch<T>> {
   for (const { type, data } of events) {
     if (type === "data") messages = JSON.parse(data) as T[]
     if (type !== "control") continue
-    const { streamNextOffset, streamNextIndex, upToDate, streamClosed } = JSON.parse(data) as Control
+    const control = JSON.parse(data) as Control
+    const { streamNextOffset, streamNextIndex, upToDate, streamClosed } = control
     const index = streamNextIndex === undefined ? undefined : streamNextIndex - messages.length
-    yield { messages, index, offset: streamNextOffset, upToDate: !!upToDate, closed: !!streamClosed }
+    const batch = { messages, index, offset: streamNextOffset, upToDate: !!upToDate, closed: !!streamClosed }
+    yield withFailure(batch, control.streamCloseReason, control.streamCloseWill)
     messages = []
   }
 }

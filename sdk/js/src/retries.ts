@@ -22,11 +22,6 @@ export function isTemporary(status: number): boolean {
   return status === 408 || status === 429 || (status >= 500 && status !== 501 && status !== 507)
 }
 
-/** An upgrade can take days, and the caller can write without labels meanwhile. */
-export async function refusesLabels(headers: Headers, response: { clone(): Pick<Response, "text"> }): Promise<boolean> {
-  return headers.has("Stream-Labels") && (await response.clone().text()).includes('"UPGRADE_UNFINISHED"')
-}
-
 /** Reports whether a node has refused a live read for lack of room. */
 export async function lacksReaders(response: { clone(): Pick<Response, "text"> }): Promise<boolean> {
   return /"TOO_MANY_(LIVE_READERS|CONNECTIONS)"/.test(await response.clone().text())

@@ -1,14 +1,8 @@
-// Lets several live reads share one request, and parses its SSE.
+// Lets several live reads share one request.
 import { type Connection, isEventStream } from "./connection.ts"
-import type { Reply } from "./replies.ts"
-import { noop, sleep, valuesOf } from "./streams.ts"
+import { eventsOf, type ServerEvent } from "./sse.ts"
+import { noop, sleep } from "./streams.ts"
 import { times } from "./times.ts"
-
-/** A server-sent event. */
-export interface ServerEvent {
-  type: string
-  data: string
-}
 
 /** The data of the event `control`. */
 export interface Control {
@@ -17,6 +11,8 @@ export interface Control {
   streamCursor?: string
   upToDate?: boolean
   streamClosed?: boolean
+  streamCloseReason?: string
+  streamCloseWill?: boolean
 }
 
 /** One live read, with the fields of /v1/reads in docs/http-api.md. */
@@ -168,17 +164,4 @@ interface PartEvent {
   status?: number
   reason?: string
   problem?: { reason?: string }
-}
-
-/** Returns the events of each chunk that has some. `Connection` returns only chunks of whole events. */
-export async function* eventsOf(response: Reply): AsyncGenerator<ServerEvent[], void> {
-  const decoder = new TextDecoder()
-  for await (const chunk of valuesOf(response.body!)) {
-    const events = []
-    for (const text of decoder.decode(chunk).split("\n\n")) {
-      const [, type, data] = /(?:^|\n)event: ?(\w+)\ndata:(.*)/s.exec(text) ?? []
-      if (type) events.push({ type, data: data!.replaceAll("\ndata:", "\n") })
-    }
-    if (events.length) yield events
-  }
 }

@@ -1,4 +1,4 @@
-// Lets the appends of several writers share one request. Appends go alone with older nodes, with an authorisation
+// Lets the appends of several writers share one request. Appends go alone with an authorisation
 // service, in browsers, in Cloudflare Workers, and behind a proxy that refuses /v1/appends.
 import type { Connection, ConnectionOptions } from "./connection.ts"
 import { escapeName } from "./names.ts"
@@ -68,7 +68,7 @@ export const isWorker = (): boolean => runtime.navigator?.userAgent === "Cloudfl
 
 /**
  * Sends the appends of many streams in shared requests. An append needs a ticket for that, which a node returns for a
- * single append. Older nodes return none.
+ * single append.
  *
  * A shared request is sent once. Each append that it does not store is sent again alone, which its producer headers
  * or IDs make safe. Errors and repetitions thus remain with the single requests.

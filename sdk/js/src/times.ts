@@ -77,10 +77,6 @@ export const consumerTimes = {
   turnMs: 5000,
   /** An idle fetch waits this long for work, which is below the idle timeout of common proxies. */
   waitMs: 20_000,
-  /** During a wake, a consumer checks at this interval whether the cluster has gained the fetch request. */
-  probeMs: 10_000,
-  /** The pause of a stream whose handler fails doubles from a beat to this time. */
-  pauseMsMax: 60_000,
   /** The token of a wake is valid for a day, so a consumer that is always busy ends its wake after this time. */
   wakeMsMax: 12 * 3_600_000,
 }
@@ -95,8 +91,6 @@ export const answerTimes = {
   cancelMs: 5000,
   /** A tool that goes on after a stop gets this time for its result. The next answer waits for it, and a beat more. */
   resultMs: 5000,
-  /** A model that does not need the log starts without it after this time. */
-  logWaitMs: 1000,
   /** A user who has the whole answer waits this long for the store, so that the next request finds the answer ended. */
   storeWaitMs: 1000,
   /** A request for an answer can reach another server this long before the answer reaches the store. */

@@ -1,13 +1,6 @@
 // Writes one answer to a stream with a lease, and notices its stop.
 import type { Connection, RequestOptions } from "./connection.ts"
-import {
-  ClosedError,
-  ConflictError,
-  InvalidRequestError,
-  LeaseExpiredError,
-  type MainstemError,
-  PermissionError,
-} from "./errors.ts"
+import { ClosedError, ConflictError, InvalidRequestError, LeaseExpiredError } from "./errors.ts"
 import { contentTypeOf } from "./headers.ts"
 import { labelHeaders, type LabelOptions, type Labels } from "./labels.ts"
 import { escapeId } from "./message-ids.ts"
@@ -35,8 +28,7 @@ export interface CreateOptions {
    */
   ttlSeconds?: number | undefined
   /**
-   * The stream's initial [labels](http-api.md#labels). An existing stream keeps its own. Nodes before feature level 8
-   * ignore this option.
+   * The stream's initial [labels](http-api.md#labels). An existing stream keeps its own.
    *
    * @defaultValue none.
    */
@@ -68,7 +60,7 @@ export interface LeaseOptions {
   leaseSeconds?: number | undefined
   /**
    * The last message of the stream if the writer dies or calls `fail`. Choose a JSON value that your readers
-   * show as an error.
+   * show as an error. Without a will, they get a `WriterFailedError` after the last message.
    *
    * @defaultValue none.
    */
@@ -107,6 +99,8 @@ export interface Puller<T> {
 
 // pipe reads its source only while fewer characters wait for the server.
 const backlogMax = 1024 * 1024
+// This header of a close tells a failure from a stop.
+const failure = { "Stream-Close-Reason": "lease_expired" }
 
 /** Writes one answer. `Mainstem.writer` creates it. End it with `close`, `fail`, `release` or `pipe`. */
 export class Writer<T = unknown> {
@@ -141,10 +135,6 @@ export class Writer<T = unknown> {
   #pause: ReturnType<typeof setTimeout> | undefined
   // These headers of all requests keep the writer away from a later stream with the same name.
   readonly #binding: Record<string, string>
-  // These headers of a close tell a failure from a stop.
-  readonly #failure: Record<string, string>
-  // An offset of the stream, if the nodes are too old to bind a writer, and the token can read.
-  #offset: string | undefined
 
   constructor(
     connection: Connection,
@@ -160,9 +150,6 @@ export class Writer<T = unknown> {
     this.incarnation = incarnation ?? ""
     this.#attempt = options.attempt
     this.#binding = incarnation ? { "Stream-Incarnation": incarnation } : noRules
-    // Nodes that cannot bind a writer record no reason, and the oldest refuse unknown headers of a browser.
-    this.#failure = incarnation ? { "Stream-Close-Reason": "lease_expired" } : {}
-    this.#offset = incarnation ? undefined : infoOf(put).offset
     this.#contentType = contentTypeOf(options)
     this.#will = encodeAll(options.will === undefined ? [] : [options.will], this.#contentType)
     this.#producer = new Producer(connection, name, {
@@ -250,8 +237,9 @@ export class Writer<T = unknown> {
    * ```
    */
   close(last?: T, { labels, failed }: CloseOptions = {}): Promise<void> {
-    const headers = { ...labelHeaders(labels), ...(failed && this.#failure) }
-    return this.#close(encodeAll(last === undefined ? [] : [last], this.#contentType), headers)
+    const headers = { ...labelHeaders(labels), ...(failed && failure) }
+    const messages = encodeAll(last === undefined ? [] : [last], this.#contentType)
+    return this.#close(failed && !messages.length ? this.#will : messages, headers)
   }
 
   /**
@@ -259,7 +247,7 @@ export class Writer<T = unknown> {
    * error, so that readers need not wait until the lease expires.
    */
   fail(): Promise<void> {
-    return this.#close(this.#will, this.#failure)
+    return this.#close(this.#will, failure)
   }
 
   /** Flushes pending messages and releases the lease. The stream stays open, so another writer can continue it. */
@@ -376,23 +364,21 @@ export class Writer<T = unknown> {
     const binding = this.#attempt
       ? { ...this.#producer.headers, ...labelHeaders({ outcome: "failed" }) }
       : this.#binding
-    const headers = { "Content-Type": this.#contentType, "Stream-Closed": "true", ...this.#failure, ...binding }
+    const headers = { "Content-Type": this.#contentType, "Stream-Closed": "true", ...failure, ...binding }
     const body = bodyOf(this.#will)
     this.#request({ method: "POST", headers, body }).catch(noop)
   }
 
-  // A stop and the end of the lease both close the stream. Older nodes record no reason, and only the will shows it.
+  // A stop and the end of the lease both close the stream.
   async #explain(error: Error): Promise<Error> {
     if (this.#attempt) return this.#attempt.explain(error)
     const [will] = this.#will
     if (!(error instanceof ClosedError) || !(will ?? this.#renewing) || this.#claiming) return error
     let text = `The lease of ${this.name} has expired. If this process was blocked or offline, raise leaseSeconds.`
     const hasExpired = async () => {
-      const page = await this.#request({ signal: AbortSignal.timeout(times.patienceMs) }, "?before=now&limit=1")
-      const last = isJson(this.#contentType) && JSON.stringify(((await page.json()) as unknown[]).at(-1))
-      const reason = page.headers.get("Stream-Close-Reason")
-      if (page.headers.get("Stream-Close-Cause") === "failure") text = `A client has closed ${this.name} as failed.`
-      return reason ? reason === "lease_expired" : !!will && last === will
+      const { headers } = await this.#request({ signal: AbortSignal.timeout(times.patienceMs) }, "?offset=now")
+      if (headers.get("Stream-Close-Cause") === "failure") text = `A client has closed ${this.name} as failed.`
+      return headers.get("Stream-Close-Reason") === "lease_expired"
     }
     if (!(await hasExpired().catch(noop))) return error
     return new LeaseExpiredError(text, { status: error.status, reason: error.reason, cause: error })
@@ -412,17 +398,16 @@ export class Writer<T = unknown> {
       // An append has the effect of a heartbeat.
       const isDue = !hasLease || seq === this.#producer.seq
       seq = this.#producer.seq
-      if (isDue && !(await this.#beat(hasLease))) return
+      if (isDue && !(await this.#beat())) return
       hasLease = true
     }
   }
 
   // Sends a heartbeat, and returns whether it has succeeded.
-  async #beat(hasLease = true): Promise<boolean> {
+  async #beat(): Promise<boolean> {
     const leaseMs = Number(this.#lease["Stream-Lease"]) * 1000
     const startedAt = performance.now()
     try {
-      if (hasLease) await this.#checkStream(leaseMs / 10)
       // A node that hangs must leave time to reach another one.
       const headers = { ...this.#lease, ...this.#producer.headers }
       await this.#request({ method: "POST", headers, silenceMs: leaseMs / 3, signal: this.#ended.signal })
@@ -432,20 +417,6 @@ export class Writer<T = unknown> {
       // After close, a heartbeat can find the stream closed before the response to the last append arrives.
       if (!this.#closing) this.#abort(await this.#explain(error as Error))
       return false
-    }
-  }
-
-  // Throws if the stream was deleted and created again. Without a binding, a heartbeat would give the lease and the
-  // will to the new stream. No other failure of this read may cost the lease.
-  async #checkStream(timeoutMs: number): Promise<void> {
-    if (!this.#offset) return
-    try {
-      const signal = AbortSignal.timeout(Math.ceil(timeoutMs))
-      await this.#request({ signal }, `?before=${this.#offset}&limit=1&view=appends`)
-    } catch (cause) {
-      if (cause instanceof PermissionError) this.#offset = undefined
-      if ((cause as MainstemError).reason !== "FOREIGN_OFFSET") return
-      throw new ConflictError(`${this.name} was deleted and created again. Use a new writer.`, { cause })
     }
   }
 }

@@ -25,7 +25,6 @@ const releaseTier = [
   "public/same-prompts.test.ts",
   "public/prepare-step.test.ts",
   "public/runs-pages.test.ts",
-  "public/page-transport.test.ts",
   "public/restore.test.ts",
 ]
 

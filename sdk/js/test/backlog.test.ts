@@ -38,7 +38,7 @@ it("a change in the folder of runs makes a server look at no other run", { timeo
     )
   }
   const mainstem = new Mainstem({ url: urls, token: apiKey, fetch: send, sharedRequests: false })
-  const runs = createRuns(createChats(mainstem, { history: true }), answer("a"), { folder })
+  const runs = createRuns(createChats(mainstem, { prefix: "chats/" }), answer("a"), { folder })
   await runs.start()
   await taken[1]!.promise
   await runs.handOver()

@@ -52,7 +52,7 @@ async function* model({ firstMs }: Turn): AsyncGenerator<UIMessageChunk> {
 async function converse(turn: Turn, sender: number[], reader: number[]): Promise<void> {
   await at(turn.askMs)
   const user = idleUsers.shift() ?? unique()
-  const options = { prefix: `users/${user}/chats/`, history: true, context: "store" } as const
+  const options = { prefix: `users/${user}/chats/` } as const
   const messages: UIMessage[] = [{ id: unique(), role: "user", parts: [{ type: "text", text: "What happened next?" }] }]
   const response = await createChats(server, options).answer({ id: "chat", messages }, () => model(turn))
   async function follow(): Promise<void> {

@@ -1,6 +1,6 @@
 // The fetch loop against scripted responses. test/apps has the tests with real nodes that all languages share.
 import assert from "node:assert/strict"
-import { it } from "node:test"
+import { it, mock } from "node:test"
 import { setTimeout as sleep } from "node:timers/promises"
 import { format } from "node:util"
 import type { Ack } from "../src/consumer/batch.ts"
@@ -16,7 +16,7 @@ const grant: Grant = { stream: "a", lease: 1, index: 0, next_index: 1, attempt: 
 /** Runs a consumer, which is stopped during its second request. */
 async function run(
   respond: (request: Fetch) => object | Promise<object>,
-  handler: (message: unknown, info: Required<MessageInfo>) => unknown,
+  handler: (message: unknown, info: MessageInfo) => unknown,
 ) {
   const [stop, requests, errors] = [new AbortController(), [] as Fetch[], [] as string[]]
   const fetch = async (url: unknown, init?: RequestInit) => {
@@ -31,17 +31,15 @@ async function run(
   return { requests, errors }
 }
 
-it("the info of a message compares, spreads and clones as four plain fields", async () => {
-  let info!: Required<MessageInfo>
+it("the info of a message keeps all its fields in a copy", async () => {
+  let info!: MessageInfo
   await run(
     ({ seq }) => ({ streams: seq === 1 ? [grant] : [] }),
     (_, given) => (info = given),
   )
-  assert.deepEqual([info.attempt, info.signal.aborted], [2, false])
-  for (const copy of [info, { ...info }, structuredClone(info)]) {
-    assert.deepEqual(copy, { stream: "a", index: 0, key: "a:7:0", upToDate: false })
-  }
-  assert.equal({ ...Object.assign(info, { attempt: 9 }) }.attempt, 9)
+  const { signal, ...plain } = { ...info }
+  assert.deepEqual(plain, { stream: "a", index: 0, key: "a:7:0", upToDate: false, attempt: 2, crashes: 0 })
+  assert.deepEqual([signal === info.signal, signal.aborted], [true, false])
 })
 
 for (const waited_ms of [0, 600_000]) {
@@ -88,27 +86,43 @@ it("a consumer waits for an abandoned call before it returns", { timeout: 30_000
   assert.ok(hasFinished)
 })
 
-// The status 0 drops the connection.
-for (const [options, head, extensions, subscribes] of [
-  [0, 404, "consumers", true],
-  [502, 403, "", true],
-  [502, 404, "labels", false],
-  [405, 502, "", false],
-  [0, 502, "", false],
-] as const) {
-  it(`a consumer ${subscribes ? "subscribes" : "waits"} after OPTIONS ${options} and HEAD ${head}`, async () => {
-    setTimes({ beatMs: 1 })
-    const [stop, methods] = [new AbortController(), [] as unknown[]]
-    const fetch = async (_: unknown, { method }: RequestInit = {}) => {
-      if (methods.push(method) === 6 || method === "PUT") stop.abort()
-      if (method !== "HEAD") return options ? new Response(null, { status: options }) : Promise.reject(new TypeError())
-      return new Response(null, { status: head, headers: extensions ? { "Stream-Extensions": extensions } : {} })
+for (const status of [403, 404, 405]) {
+  it(`a consumer creates the type fetch, and names the route that gets status ${status}`, async () => {
+    const types: unknown[] = []
+    const fetch = (_: unknown, { method, body }: RequestInit = {}) => {
+      if (method === "PUT") types.push((JSON.parse(body as string) as { type: string }).type)
+      return Promise.resolve(new Response("{}", { status: method === "PUT" ? 201 : status }))
     }
-    const mainstem = new Mainstem({ url: "http://127.0.0.1:1", fetch, retrySeconds: 0 })
-    await mainstem.consume("c", "*", assert.ifError, { signal: stop.signal, onError() {} })
-    assert.equal(methods.includes("PUT"), subscribes)
+    const consumed = new Mainstem({ url: "http://127.0.0.1:1", fetch }).consume("c", "*", assert.ifError)
+    await assert.rejects(consumed, /Allow POST \/v1\/stream\/__ds\/subscriptions\/c\/fetch/)
+    assert.deepEqual(types, ["fetch"])
   })
 }
+
+it("a consumer asks for more streams in each fetch, although each is slow", { timeout: 30_000 }, async () => {
+  // The clock moves only during a fetch, so a busy machine cannot change the result.
+  const [stop, demands] = [new AbortController(), [] as number[]]
+  let [now, lease] = [performance.now(), 0]
+  const clock = mock.method(performance, "now", () => now)
+  setTimes({ lingerMs: 0 })
+  const fetch = async (url: unknown, init?: RequestInit) => {
+    if (!String(url).endsWith("/fetch")) return Response.json({})
+    const { max_streams: length } = JSON.parse(init!.body as string) as Fetch
+    if (demands.push(length) === 5) stop.abort()
+    await sleep(1)
+    now += 300
+    const streams = Array.from({ length }, () => ({ ...grant, attempt: 1, lease: ++lease, stream: `s${lease}` }))
+    return Response.json({ streams, revoked: [], more: true, lease_ttl_ms: 600_000, waited_ms: 0 })
+  }
+  const options = { concurrency: 2, shared: true, signal: stop.signal }
+  await new Mainstem({ url: "http://127.0.0.1:1", fetch })
+    .consume("c", "*", () => sleep(1), options)
+    .finally(() => clock.mock.restore())
+  assert.ok(
+    demands.slice(1, 5).every((demand, i) => demand > demands[i]!),
+    demands.join(),
+  )
+})
 
 it("an idle consumer stops while no node responds", { timeout: 30_000 }, async () => {
   setTimes({ patienceMs: 10 })
@@ -185,7 +199,6 @@ for (const [seconds, max_retry_after_ms, sent] of [
       () => Promise.reject(new RetryAfterError(seconds)),
     )
     assert.equal(finalAck(requests).retry_after_ms, sent)
-    assert.equal("whole_appends" in requests[1]!, !!max_retry_after_ms)
   })
 }
 

@@ -30,7 +30,7 @@ describe("two copies of the package", { concurrency: 4, timeout }, () => {
 
   const body = { id: "c", messages: [message("q")] }
   const request = () => new Request("http://localhost/api/chat", { method: "POST", body: JSON.stringify(body) })
-  const chatsOf = ({ mainstem, prefix }: Site) => other.createChats(mainstem, { history: true, prefix })
+  const chatsOf = ({ mainstem, prefix }: Site) => other.createChats(mainstem, { prefix })
   const handle = (_: Site, { chats, runs }: Server) => chats.handle(request(), runs)
   const cases: Record<string, [keyof Package | undefined, (site: Site, server: Server) => Promise<unknown>]> = {
     "handle with other runs": [undefined, (site, { runs }) => chatsOf(site).handle(request(), runs)],

@@ -29,6 +29,7 @@ const plainFiles = [
   "base64.ts",
   "errors.ts",
   "retries.ts",
+  "sse.ts",
   "streams.ts",
   "times.ts",
   "adapters/effects.ts",
@@ -36,19 +37,15 @@ const plainFiles = [
   "adapters/texts.ts",
 ]
 
-/** All imports that lead into a folder compat from outside. Each importer decides when the older way applies. */
-const waysIntoCompat = [
-  "adapters/ai-sdk.ts > chats/browser/compat/transport.ts",
-  "chats/format/formats.ts > chats/format/compat/guessed-text.ts",
-  "chats/format/kept-events.ts > chats/format/compat/guessed-text.ts",
-  "chats/run/create.ts > chats/run/compat/unlogged.ts",
-  "chats/run/create.ts > chats/run/compat/unrecorded.ts",
-  "chats/store/chat.ts > chats/store/compat/old-format.ts",
-  "chats/store/chat.ts > chats/store/compat/old-times.ts",
-  "chats/store/history.ts > chats/store/compat/old-format.ts",
-  "chats/store/listing.ts > chats/store/compat/old-format.ts",
-  "chats/store/listing.ts > chats/store/compat/old-times.ts",
-  "consumer/consume.ts > consumer/compat/fallback.ts",
+/** All imports that lead into a folder stored from outside. Each importer decides when an older format applies. */
+const waysIntoStored = [
+  "chats/format/formats.ts > chats/format/stored/guessed-text.ts",
+  "chats/format/kept-events.ts > chats/format/stored/guessed-text.ts",
+  "chats/store/chat.ts > chats/store/stored/old-format.ts",
+  "chats/store/chat.ts > chats/store/stored/old-times.ts",
+  "chats/store/history.ts > chats/store/stored/old-format.ts",
+  "chats/store/listing.ts > chats/store/stored/old-format.ts",
+  "chats/store/listing.ts > chats/store/stored/old-times.ts",
 ]
 
 function floorOf(file: string): string {
@@ -94,8 +91,8 @@ function wrongDirections(imports: Imports): string[] {
   })
 }
 
-function importsOfCompat(imports: Imports): string[] {
-  const isFrozen = (file: string) => file.includes("/compat/")
+function importsOfStored(imports: Imports): string[] {
+  const isFrozen = (file: string) => file.includes("/stored/")
   const outside = [...imports].filter(([file]) => !isFrozen(file))
   return outside.flatMap(([file, imported]) => imported.filter(isFrozen).map((other) => `${file} > ${other}`)).sort()
 }
@@ -130,8 +127,8 @@ describe("the imports of the package", () => {
     assert.deepEqual(circles(imports), [])
   })
 
-  it("lead into compat only from the listed files", () => {
-    assert.deepEqual(importsOfCompat(imports), waysIntoCompat)
+  it("lead into stored only from the listed files", () => {
+    assert.deepEqual(importsOfStored(imports), waysIntoStored)
   })
 
   it("give format and browser no way to the nodes", () => {
@@ -151,19 +148,19 @@ describe("the imports of the package", () => {
   it("are checked in each form", () => {
     const sample = importsIn({
       "chats/log/a.ts": 'import type { B } from "../store/b.ts"; import "../format/c.ts"',
-      "chats/store/b.ts": 'export * from "../run/compat/d.ts"; await import("../browser/e.ts")',
+      "chats/store/b.ts": 'export * from "../run/stored/d.ts"; await import("../browser/e.ts")',
       "chats/browser/e.ts": 'type A = import("../log/a.ts").A; import "../../adapters/ai-sdk.ts"',
       "chats/other/f.ts": "",
     })
     assert.deepEqual(wrongDirections(sample), [
       "chats/log/a.ts > chats/store/b.ts",
-      "chats/store/b.ts > chats/run/compat/d.ts",
+      "chats/store/b.ts > chats/run/stored/d.ts",
       "chats/store/b.ts > chats/browser/e.ts",
       "chats/browser/e.ts > chats/log/a.ts",
       "chats/browser/e.ts > adapters/ai-sdk.ts",
       "chats/other/f.ts is on no floor",
     ])
-    assert.deepEqual(importsOfCompat(sample), ["chats/store/b.ts > chats/run/compat/d.ts"])
+    assert.deepEqual(importsOfStored(sample), ["chats/store/b.ts > chats/run/stored/d.ts"])
     assert.deepEqual(circles(sample), ["chats/log/a.ts > chats/store/b.ts > chats/browser/e.ts > chats/log/a.ts"])
     assert.throws(() => importsOf("a.ts", "await import(name)"), /computes the name/)
   })

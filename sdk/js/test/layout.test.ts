@@ -73,7 +73,6 @@ it("the limits that tests lengthen are as long as in the releases", () => {
   const released = {
     patienceMs: 5000,
     closeMs: 250,
-    logWaitMs: 1000,
     storeWaitMs: 1000,
     precedenceMs: 2000,
     claimMs: 2000,

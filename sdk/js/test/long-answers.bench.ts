@@ -18,7 +18,7 @@ const rounds = Number(process.env.ROUNDS || 3)
 const sizes = [100, 1000]
 const ratioMax = 15
 const load = loadavg()[0]!
-const chats = createChats(connect(), { history: true, prefix: "long/" })
+const chats = createChats(connect(), { prefix: "long/" })
 
 const output = range(0, 40).map((id) => ({ id, name: `file${id}`, text: "x".repeat(90) }))
 const step = (i: number): UIMessageChunk[] => [

@@ -170,7 +170,7 @@ async function follow(events: object[], parts: number): Promise<void> {
     if (query.get("after")) await aborted(init!.signal!)
     return Response.json({ position: "1", messages: [], answerId: "a" })
   }
-  const chat = new SharedChat({ id: "c", fetch })
+  const chat = new SharedChat({ user: null, id: "c", fetch })
   const unsubscribe = chat.subscribe(() => {})
   await until("the answer", () => chat.state.messages[0]?.parts.length === parts).finally(unsubscribe)
 }

@@ -11,8 +11,6 @@ const bytes = 8 * 2 ** 20
 const mainstem = new Mainstem({ url, retrySeconds: 120 })
 const chats = createChats(mainstem, {
   prefix: `${port}/`,
-  history: true,
-  context: "store",
   maxContextBytes: bytes,
   leaseSeconds: 600,
 })

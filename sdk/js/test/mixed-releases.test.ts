@@ -6,14 +6,11 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { after, before, describe, it } from "node:test"
 import { type Package, today, withSite, Worker } from "./public/attempts.ts"
-import { Device } from "./public/devices.ts"
 import { Clerk } from "./public/hidden-notes.ts"
-import { message, summary } from "./public/pages.ts"
 import { type Script, ScriptedAgent } from "./public/scripts.ts"
 import { timeout, until } from "./public/support.ts"
 
 const root = join(import.meta.dirname, "../../..")
-// The release restores neither the number of a step nor a call that has not started.
 const script: Script = { steps: [["reasoning", "look"], ["text", "pay"], ["refund"], ["text"]] }
 const whole = "step 1 output-available step 2 output-available done"
 const cases = [
@@ -35,74 +32,30 @@ async function packageOf(commit: string, version: string): Promise<Package> {
   return (await import(join(folder, "src/adapters/ai-sdk.ts"))) as Package
 }
 
-describe("servers of 0.4.0 and of today", { concurrency: 4, timeout }, () => {
+describe("servers of 0.7.0 and of today", { concurrency: 4, timeout }, () => {
   let old: Package
 
-  before(async () => (old = await packageOf("224a57c2", "0.4.0")))
-
-  // Version 0.4.0 cannot find the hidden instructions of step 1, so it asks for them again.
-  for (const [first, asked] of Object.entries({ "0.4.0": [0, 1, 2, 0, 3], today: [0, 1, 2, 0, 1, 3] })) {
-    it(
-      `continue a run of ${first} with the instructions of prepareStep`,
-      withSite(async (site) => {
-        const clerk = new Clerk()
-        await clerk.crashOn(site, site.add(clerk.generate, {}, {}, first === "today" ? today : old))
-        const second = await site.start(clerk.generate, {}, {}, first === "today" ? old : today)
-        assert.equal((await site.ended()).outcomes, undefined)
-        assert.deepEqual([clerk.hasSecret, clerk.asked, second.errors], [true, asked, []])
-      }),
-    )
-  }
-})
-
-describe("servers of 0.3.0 and of today", { concurrency: 4, timeout }, () => {
-  let old: Package
-
-  before(async () => (old = await packageOf("82e47314", "0.3.0")))
-
-  it(
-    "report an answer whose runs and chats are of different releases",
-    withSite(async (site) => {
-      const [former, current] = [old, today].map((sdk) => site.add(new Worker().generate, {}, {}, sdk))
-      await (await former!.chats.answer({ id: "a", messages: [message("q")] }, current!.runs)).text()
-      await (await current!.chats.answer({ id: "b", messages: [message("q")] }, former!.runs)).text()
-      assert.match(current!.errors.join("\n"), /^Error: A wrapper has called .*\nError: .* Install only one version.*$/)
-    }),
-  )
-
-  it(
-    "continue a stopped answer only on a server of today, and both show it",
-    withSite(async (site) => {
-      const worker = new Worker()
-      const [earlier] = [old, today].map((sdk) => site.add(worker.generate, {}, {}, sdk))
-      const tab = new Device(site.fetch, { id: site.id })
-      try {
-        worker.at("text 2")
-        await tab.chat.send({ text: "q" })
-        await tab.shows("q", "step 1 output-available step ")
-        await tab.chat.stop()
-        await tab.rests("q", "step 1 output-available step ")
-        assert.equal(await tab.chat.continueAnswer(), false)
-        assert.match(tab.state.error!.message, /The server is too old/)
-        site.servers.reverse()
-        assert.equal(await tab.state.failed[0]!.retry(), true)
-        await tab.rests("q", "step 1 output-available step 2 output-available done")
-        const { messages, outcomes } = await earlier!.chats.history(site.id)
-        assert.deepEqual([summary(messages), outcomes, worker.calls], [tab.texts, undefined, ["c1", "c2"]])
-      } finally {
-        tab.close()
-      }
-    }),
-  )
+  before(async () => (old = await packageOf("a487b57d", "0.7.0")))
 
   for (const isUpgrade of [true, false]) {
+    it(
+      `continue a run of ${isUpgrade ? "0.7.0" : "today"} with the instructions of prepareStep`,
+      withSite(async (site) => {
+        const clerk = new Clerk()
+        await clerk.crashOn(site, site.add(clerk.generate, {}, {}, isUpgrade ? old : today))
+        const second = await site.start(clerk.generate, {}, {}, isUpgrade ? today : old)
+        assert.equal((await site.ended()).outcomes, undefined)
+        assert.deepEqual([clerk.hasSecret, clerk.asked, second.errors], [true, [0, 1, 2, 0, 3], []])
+      }),
+    )
+
     for (const [fault, point] of cases) {
       it(
-        `continue a run of ${isUpgrade ? "0.3.0" : "today"} after a ${fault} in ${point}`,
+        `continue a run of ${isUpgrade ? "0.7.0" : "today"} after a ${fault} in ${point}`,
         withSite(async (site) => {
           const [agent, oracle] = [new ScriptedAgent("anthropic", script), new ScriptedAgent("anthropic", script)]
           const [first, second] = (isUpgrade ? [old, today] : [today, old]).map((sdk) =>
-            site.add(agent.generate, { context: "store" }, {}, sdk),
+            site.add(agent.generate, {}, {}, sdk),
           )
           const gate = agent.at(point)
           const history = agent.converse(site)
@@ -130,7 +83,7 @@ describe("servers of 0.3.0 and of today", { concurrency: 4, timeout }, () => {
   }
 
   it(
-    "let 0.3.0 continue a run after its pause",
+    "let 0.7.0 continue a run after its pause",
     withSite(async (site) => {
       const worker = new Worker()
       const overloaded = Object.assign(new Error("Overloaded"), { statusCode: 529 })
@@ -147,7 +100,7 @@ describe("servers of 0.3.0 and of today", { concurrency: 4, timeout }, () => {
   )
 
   it(
-    "let 0.3.0 continue a run whose last attempt has no copy",
+    "let 0.7.0 continue a run whose last attempt has no copy",
     withSite(async (site) => {
       const worker = new Worker()
       const overloaded = Object.assign(new Error("Overloaded"), { statusCode: 529 })
@@ -165,7 +118,7 @@ describe("servers of 0.3.0 and of today", { concurrency: 4, timeout }, () => {
   )
 
   it(
-    "leave a reservation to a server of today, whose run 0.3.0 continues",
+    "let 0.7.0 continue a run that was reserved",
     withSite(async (site) => {
       const [worker, attempts] = [new Worker(), [] as string[]]
       function on(server: string): typeof worker.generate {
@@ -174,7 +127,7 @@ describe("servers of 0.3.0 and of today", { concurrency: 4, timeout }, () => {
           worker.generate(signal, messages, run)
         )
       }
-      const former = await site.start(on("0.3.0"), {}, {}, old)
+      const former = site.add(on("0.7.0"), {}, {}, old)
       await site.ask(site.add(on("web"), {}, { maxRuns: 0 }))
       await until("the reservation", async () => (await site.leases())[0]?.closed)
       assert.equal((await former.chats.history(site.id)).isAnswering, true)
@@ -184,9 +137,10 @@ describe("servers of 0.3.0 and of today", { concurrency: 4, timeout }, () => {
       const left = current.handOver(600)
       gate.open()
       await left
+      await former.runs.start()
       const { outcomes, texts } = await site.ended()
       assert.deepEqual([outcomes, texts, worker.calls], [undefined, ["q", whole], ["c1", "c2"]])
-      assert.deepEqual([attempts, former.errors, current.errors], [["1 today", "2 0.3.0"], [], []])
+      assert.deepEqual([attempts, former.errors, current.errors], [["1 today", "2 0.7.0"], [], []])
     }),
   )
 })

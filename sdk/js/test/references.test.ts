@@ -46,7 +46,7 @@ it("the references follow the doc comments", async (t) => {
   })
 
   await t.test("a new function, method or option needs a place", () => {
-    for (const key of ["path", "Chats.stop", "ChatsOptions.direct"]) {
+    for (const key of ["path", "Chats.stop", "ChatsOptions.overlap"]) {
       assert.throws(renderWith(key, { key: `${key}2` }), new RegExp(`${key}2 is on no page`))
     }
   })

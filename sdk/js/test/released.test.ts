@@ -49,7 +49,7 @@ for (const [file, sample] of readSamples<Sample & StepsSample>(
           sample.streams.filter(({ name }) => name.startsWith(encodeURIComponent(id))),
         )
         const waitUntil = (done: Promise<unknown>) => void work.push(done)
-        const chats = createChats(mainstem, { prefix, history, waitUntil, onError: assert.ifError })
+        const chats = createChats(mainstem, { prefix, waitUntil, onError: assert.ifError })
         if (running) await chats.stop(id)
         if (continuation) assert.deepEqual(await continueRun(chats, prefix, id), continuation)
         const today = await show(chats, id, history)
@@ -61,11 +61,11 @@ for (const [file, sample] of readSamples<Sample & StepsSample>(
         const question: UIMessage = { id: "new question", role: "user", parts: [{ type: "text", text: "and now?" }] }
         await (await chats.answer({ id, messages: [...shown.messages, question] }, () => streamOf(...chunks))).text()
         await Promise.all(work)
-        const continued = await show(chats, id, history)
+        const continued = await show(chats, id, true)
         assert.match(JSON.stringify(continued.resumed), /"delta":"today"/)
         assert.deepEqual(
           continued.messages.map((message) => message.id),
-          history ? [...shown.messages.map((message) => message.id), "new question", "new answer"] : [],
+          [...shown.messages.map((message) => message.id), "new question", "new answer"],
         )
       })
     }

@@ -51,7 +51,7 @@ const work = ai.tool({
 })
 
 async function openMainstem({ model, tools, stepsMax }: Agent): Promise<Backend> {
-  const chats = createChats(new Mainstem({ url: process.env.DS_URL! }), { history: true, context: "store" })
+  const chats = createChats(new Mainstem({ url: process.env.DS_URL! }), { prefix: "chats/" })
   const generate: GenerateRun = async (_signal, _messages, run) =>
     ai.streamText({ model, stopWhen: ai.stepCountIs(stepsMax), ...(await run.prepare({ tools })) })
   const runs = createRuns(chats, generate, { folder: "runs/chat/" })

@@ -24,23 +24,12 @@ function callsOf(code: string, name: string): string[] {
   })
 }
 
-/** A sample that serves no browser and has no runs only reads chats, or shows one option. */
+/** The defaults are safe, so a sample that sets a safety option teaches a step that nobody needs. */
 function dangersOf(code: string): string[] {
   const dangers: string[] = []
   const demand = (isMet: boolean, danger: string) => isMet || dangers.push(danger)
-  demand(!/context(: |=)"page"/.test(code), "context")
-  if (/\.(handle|answer|serve)\(|createRuns\(|\bRuns\(/.test(code)) {
-    for (const call of callsOf(code, "createChats\\(")) {
-      demand(/fileUrls: \[/.test(call), "fileUrls")
-      demand(/context: "store"/.test(call) || !/history|\btools\b/.test(code), "context")
-    }
-    for (const call of callsOf(code, "Chats\\(")) demand(/file_urls=\[/.test(call), "file_urls")
-  }
-  for (const call of callsOf(code, "(Resumable\\(|add_middleware\\((?=\\s*Resumable))")) {
-    if (!/history=True/.test(call)) continue
-    demand(/context="store"/.test(call), "context")
-    demand(/file_urls=\[/.test(call), "file_urls")
-  }
+  const options = /context(: |=)"(page|store)"|history(: t|=T)rue|(fileUrls: |file_urls=)\[\]|commonFiles: true/
+  demand(!options.test(code) && !/(finish_tools|keep_state|common_files)=True/.test(code), "option")
   if (/createRuns\(/.test(code) && /streamText\(|ToolLoopAgent|createAgentUIStream|agent\.stream\(/.test(code))
     demand(/run\.prepare\(/.test(code), "prepare")
   if (/run\.prepare\(/.test(code)) {
@@ -62,7 +51,7 @@ describe("the samples of the manual", () => {
         const blocks = read(file).matchAll(/^ *```(?:[jt]sx?|python)\b(?! signature).*\n([^]*?)^ *```/gm)
         return [...blocks].map((block) => [file, block[1]!] as const)
       })
-    for (const name of ["createRuns(", "Runs(chats", "Resumable,"])
+    for (const name of ["createRuns(", "Runs(chats"])
       assert.ok(
         samples.some(([, code]) => code.includes(name)),
         name,
@@ -75,19 +64,10 @@ describe("the samples of the manual", () => {
 
   it("are checked for each danger", () => {
     const unsafe = {
-      'createRuns(createChats(m, { history: true, prefix: f("a") }), () => streamText({}))': [
-        "fileUrls",
-        "context",
-        "prepare",
-      ],
-      'chats = Chats(m, context="page")\nRuns(chats, lambda run: adapter.run_stream())': [
-        "context",
-        "file_urls",
-        "stream",
-      ],
+      "createRuns(createChats(m, { history: true }), () => streamText({}))": ["option", "prepare"],
+      "chats = Chats(m, file_urls=[])\nRuns(chats, lambda run: adapter.run_stream())": ["option", "stream"],
       "createRuns(chats, (_, uiMessages) => createAgentUIStream({ agent, uiMessages }))": ["prepare"],
       "streamText({ ...(await run.prepare({ tools })), prepareStep })": ["prepareStep"],
-      "app.add_middleware(\n    Resumable, history=True)": ["context", "file_urls"],
     }
     for (const [code, dangers] of Object.entries(unsafe)) assert.deepEqual(dangersOf(code), dangers)
   })

@@ -14,7 +14,6 @@ export const usual: Times = {
   ...defaults,
   patienceMs: longMs,
   closeMs: longMs,
-  logWaitMs: longMs,
   storeWaitMs: longMs,
   precedenceMs: longMs,
   claimMs: longMs,

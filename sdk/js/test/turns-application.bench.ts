@@ -59,7 +59,7 @@ async function generate(abortSignal: AbortSignal | undefined, messages: UIMessag
   return streamText({ model, messages: await convertToModelMessages(messages), abortSignal })
 }
 
-const newServer = () => createChats(new Mainstem({ url: process.env.DS_URL! }), { history: true })
+const newServer = () => createChats(new Mainstem({ url: process.env.DS_URL! }), { prefix: "chats/" })
 
 async function openBackend(): Promise<Backend> {
   if (target === "recipe") {

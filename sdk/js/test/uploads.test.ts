@@ -5,7 +5,7 @@ import { openServer } from "./public/pages.ts"
 import { timeout, unique } from "./public/support.ts"
 
 it("a tab uploads a file, and sends a data URL to an older backend", { timeout }, async () => {
-  const { chats } = openServer({ prefix: `${unique()}/`, context: "store" })
+  const { chats } = openServer({ prefix: `${unique()}/` })
   const send = (query: Record<string, string>, init?: RequestInit) =>
     chats.serve("c", new Request(`http://inner/api/chat/c/stream?${new URLSearchParams(query)}`, init))
   const file = new File(["<svg/>"], "a.svg", { type: "image/svg+xml" })

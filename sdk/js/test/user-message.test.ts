@@ -67,7 +67,10 @@ describe("the check of user messages", () => {
   it("takes only prefixes in fileUrls that end their host", () => {
     const mainstem = new Mainstem({ url: "http://127.0.0.1:1" })
     for (const fileUrls of [false, "https://", [""], ["https://files.invalid"]]) {
-      assert.throws(() => createChats(mainstem, { fileUrls: fileUrls as string[] }), /fileUrls is invalid/)
+      assert.throws(
+        () => createChats(mainstem, { prefix: "chats/", fileUrls: fileUrls as string[] }),
+        /fileUrls is invalid/,
+      )
     }
   })
 })

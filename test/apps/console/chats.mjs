@@ -27,7 +27,7 @@ async function expectStream(name, want) {
 }
 
 // A chat of the JavaScript package.
-const chats = createChats(new Mainstem({ url: nodes[0] }), { history: true, context: "store", prefix: "chats/" })
+const chats = createChats(new Mainstem({ url: nodes[0] }), { prefix: "chats/" })
 async function ask(id, message, events) {
   await (await chats.answer({ id, messages: [message] }, () => ReadableStream.from([{ type: "start" }, ...events]))).text()
   while ((await chats.history(id)).messages.at(-1)?.role !== "assistant") await sleep(20)
@@ -162,9 +162,9 @@ assert.deepEqual(await listed(), ["answers/own", "moved/log", ...innerStreams].m
 await open("streams/app/moved/", "Show inner streams")
 assert.deepEqual(await texts("td:first-child"), ["answers/", "files/", "log"])
 
-// The log of a chat without a history has no labels.
-const bare = createChats(new Mainstem({ url: nodes[0] }), { prefix: "bare/" })
-await (await bare.answer({ id: "c", messages: [question("q")] }, () => ReadableStream.from([...said("Hi"), { type: "finish" }]))).text()
+// The log of a chat that an earlier release has stored without a history has no labels.
+await send("PUT", "bare/c/log", [{ type: "state", write: "w", state: { run: { id: "r", unrecorded: true } } }])
+await send("PUT", "bare/c/answers/r", [...said("Hi"), { type: "finish" }], { "Stream-Closed": "true" })
 await page.getByLabel("Show inner streams").uncheck()
 await open("streams/bare/c/", "Show inner streams")
 assert.deepEqual(await texts("td:first-child"), ["log"])

@@ -46,7 +46,7 @@ import { createChats, Mainstem } from "@mainstem/sdk/ai-sdk"
 import { stepCountIs, streamText } from "ai"
 import { model, toolsOf } from "./app.ts"
 const mainstem = new Mainstem({ url: process.env.DS_URL.split(","), token: process.env.DS_TOKEN })
-const chats = createChats(mainstem, { prefix: "users/ada/chats/", history: true, context: "store" })
+const chats = createChats(mainstem, { prefix: "users/ada/chats/" })
 const agent = async (_, __, run) => streamText({ model, ...(await run.prepare({ tools: toolsOf("ada"), stopWhen: stepCountIs(20) })) })
 export const handler = Object.assign((request) => chats.handle(request, agent), { start() {} })`
 const withoutRuns = (code) =>

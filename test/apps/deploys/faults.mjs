@@ -19,7 +19,7 @@ const random = () => (state = (state * 48271) % 2147483647) / 2147483647
 const pick = (list) => list[Math.floor(random() * list.length)]
 
 const mainstem = new Mainstem({ url: DS_URL.split(","), token: DS_TOKEN })
-const chats = createChats(mainstem, { prefix: "users/ada/chats/", history: true })
+const chats = createChats(mainstem, { prefix: "users/ada/chats/" })
 const world = await new World().listen()
 const fleet = await new Fleet(await buildGuide(), world, { DS_URL, DS_TOKEN }, ports).listen()
 // The lease and the grace of a server that a deploy ends outlast each wait of the test. So a busy machine cuts no step.

@@ -14,7 +14,7 @@ import { steps, World } from "./world.mjs"
 process.on("SIGTERM", () => process.exit(1))
 const { DS_URL, DS_TOKEN } = process.env
 const mainstem = new Mainstem({ url: DS_URL, token: DS_TOKEN })
-const chats = createChats(mainstem, { prefix: "users/ada/chats/", history: true })
+const chats = createChats(mainstem, { prefix: "users/ada/chats/" })
 const world = await new World().listen()
 world.usage = { prompt_tokens: 90, completion_tokens: 10, total_tokens: 100 }
 

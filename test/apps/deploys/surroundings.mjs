@@ -15,7 +15,7 @@ import { World } from "./world.mjs"
 process.on("SIGTERM", () => process.exit(1))
 const [kinds, [stallSeconds], [maxAttempts], ports] = process.argv.slice(2).map((argument) => argument.split(","))
 const mainstem = new Mainstem({ url: process.env.DS_URL })
-const chats = createChats(mainstem, { prefix: "users/ada/chats/", history: true })
+const chats = createChats(mainstem, { prefix: "users/ada/chats/" })
 
 // The servers reach the node through this proxy. It passes nothing on until `stall` has ended.
 let stall = Promise.resolve()

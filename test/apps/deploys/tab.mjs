@@ -2,7 +2,7 @@
 import { SharedChat } from "@mainstem/sdk/ai-sdk"
 
 globalThis.openTab = (id) => {
-  const chat = new SharedChat({ id, retrySeconds: 240 })
+  const chat = new SharedChat({ user: null, id, retrySeconds: 240 })
   const [texts, statuses] = [new Set(), new Set()]
   chat.subscribe(({ messages, status }) => {
     statuses.add(status)

@@ -2,19 +2,14 @@
 // docs/ARCHITECTURE.md its floors. docs/chat-format.md describes what they store.
 import type { FileUIPart, ToolSet, UIMessage } from "ai"
 import { Runner, type RunsControls } from "../chats/attempts/runner.ts"
-import type { RetryOptions, RunsOptions } from "../chats/attempts/settings.ts"
-import { checkPrefix, markProtected, reportingOldRuns, reportingWrapper } from "../chats/attempts/protection.ts"
+import type { RunsOptions } from "../chats/attempts/settings.ts"
+import { checkCovered, markProtected, reportingWrapper } from "../chats/attempts/protection.ts"
 import type { Outcome } from "../chats/format/entries.ts"
 import { areTexts } from "../chats/format/fields.ts"
 import { partOf, referToFiles } from "../chats/format/file-parts.ts"
-import {
-  type ChatsOptions,
-  checkOptions,
-  checkPollSeconds,
-  needHistory,
-  type Overlap,
-} from "../chats/format/options.ts"
+import { type ChatsOptions, checkOptions, checkPollSeconds, type Overlap } from "../chats/format/options.ts"
 import type { ChatBody, ChatRequest } from "../chats/format/request.ts"
+import { pageBytesOf } from "../chats/format/sizes.ts"
 import type { ChatListPage, HistoryPage, Metadata } from "../chats/format/views.ts"
 import { generateOf } from "../chats/handler/agent.ts"
 import { Server, serverless } from "../chats/handler/hosts.ts"
@@ -26,7 +21,7 @@ import { resume } from "../chats/routes/resume.ts"
 import { ChatScope } from "../chats/routes/scope.ts"
 import { handle, type HandleOptions, missingText, serveChat, serveList } from "../chats/routes/serve.ts"
 import { runsOf, settleRuns, stop } from "../chats/run/local-runs.ts"
-import type { Answer, ModelRun, RunningAnswer } from "../chats/run/model-call.ts"
+import type { Answer, ModelRun } from "../chats/run/model-call.ts"
 import type { Steering } from "../chats/run/steering.ts"
 import type { Chat } from "../chats/store/chat.ts"
 import {
@@ -54,7 +49,6 @@ export type { Prepared, PrepareOptions } from "../chats/run/prepare.ts"
 export type { InterruptedCall } from "../chats/format/progress.ts"
 export type { AttemptInfo, RunsOptions } from "../chats/attempts/settings.ts"
 export type { ChatListPage, ChatState, ListedChat, Metadata, Versions } from "../chats/format/views.ts"
-export { directFetch } from "../chats/routes/responses.ts"
 export type { AgentCall, AgentRun } from "../chats/handler/agent.ts"
 export type { ChatBody, ChatHandlerOptions, HandleOptions, ModelRun, Outcome }
 export type {
@@ -70,24 +64,7 @@ export type {
   ToolOutput,
 } from "../chats/browser/interface.ts"
 export { SharedChat } from "../chats/browser/shared-chat.ts"
-export { type FollowOptions, SharedChatTransport, type SharedState } from "../chats/browser/compat/transport.ts"
-export type { Answer, Branch, ChatRequest, ChatsOptions, HistoryPage, Overlap, PageOptions, RunningAnswer, Steering }
-
-/** Starts the model. The signal is aborted when a client stops the answer. */
-export type Generate = (abortSignal: AbortSignal) => Answer | Promise<Answer>
-
-/** A `Generate` that also takes the messages for the model. */
-export type GenerateFrom<M extends UIMessage = UIMessage> = (
-  abortSignal: AbortSignal,
-  messages: M[],
-) => Answer | Promise<Answer>
-
-/** A `GenerateFrom` that also takes its answer. */
-export type GenerateAnswer<M extends UIMessage = UIMessage> = (
-  abortSignal: AbortSignal,
-  messages: M[],
-  answer: RunningAnswer,
-) => Answer | Promise<Answer>
+export type { Answer, Branch, ChatRequest, ChatsOptions, HistoryPage, Overlap, PageOptions, Steering }
 
 /**
  * The function that starts your model. You pass it to `handle`, `answer` or `start`, and it gets three
@@ -134,8 +111,8 @@ interface RunsRoutes<M extends UIMessage, D> {
 
 interface RunsHandleOptions<M extends UIMessage, D> extends HandleOptions<M, D> {
   /**
-   * The folder of the chats that this request can read and change, with a slash at its end. It replaces the
-   * `prefix` of the chats that you have passed to `createRuns`, which covers all users. If all your users share
+   * The folder of the chats that this request can read and change, with a slash at its end. It must be below
+   * the `prefix` of the chats that you have passed to `createRuns`. If all your users share
    * their chats, pass the same folder for each of them.
    */
   prefix: string
@@ -170,21 +147,14 @@ export interface StopOptions {
    * @defaultValue the answer that is running.
    */
   answerId?: string | null | undefined
-  /**
-   * The earlier name of `answerId`, which still works.
-   *
-   * @defaultValue the answer that is running.
-   */
-  answer?: string | null | undefined
 }
 
 /** The result of `createChats`. */
 export interface Chats {
   /**
-   * Responds to each request of `useSharedChat`, `useChatList` and `SharedChatTransport`. Pass it all
+   * Responds to each request of `useSharedChat`, `useChatList` and `useChat`. Pass it all
    * requests for `/api/chat` and the paths below it. It calls your function, which this reference calls
-   * [`generate`](#the-function-generate), whenever a message needs an answer. The chats need the option
-   * `history`.
+   * [`generate`](#the-function-generate), whenever a message needs an answer.
    *
    * ```ts
    * import { convertToModelMessages, streamText } from "ai"
@@ -221,7 +191,7 @@ export interface Chats {
   ) => Promise<Response>
   /**
    * Starts an answer, and returns the response for `useChat`. The first argument is the body of the request.
-   * Without the option `history`, the ID of the chat is sufficient. A wrong body throws an
+   * A wrong body throws an
    * `InvalidRequestError`, whose text suits the user.
    *
    * ```ts
@@ -235,7 +205,7 @@ export interface Chats {
    * Unlike `handle`, it waits until `generate` has returned, and throws the error of `generate` to you.
    */
   answer: <M extends UIMessage = UIMessage, D = unknown>(
-    chat: string | ChatRequest<M>,
+    chat: ChatRequest<M>,
     generate: GenerateRun<M, D>,
     options?: RequestOptions<D>,
   ) => Promise<Response>
@@ -247,7 +217,7 @@ export interface Chats {
    * `chats.answer`.
    */
   start: <M extends UIMessage = UIMessage, D = unknown>(
-    chat: string | ChatRequest<M>,
+    chat: ChatRequest<M>,
     generate: GenerateRun<M, D>,
     options?: RequestOptions<D>,
   ) => Promise<string>
@@ -281,7 +251,7 @@ export interface Chats {
   stop: (chatId: string, options?: StopOptions) => Promise<Response>
   /**
    * Responds to the requests for one chat at `/api/chat/ID/stream`: it resumes and stops answers, reports
-   * changes, and serves files. `SharedChatTransport` and `useSharedChat` send these requests.
+   * changes, and serves files. `useSharedChat` sends these requests.
    */
   serve: (chatId: string, request: Request) => Promise<Response>
   /** Returns the name of the stream of the last answer, or `undefined` if the chat has none. */
@@ -495,8 +465,8 @@ export function createChatHandler<T extends ToolSet = ToolSet, R extends Request
 
 /**
  * Returns runs that another server continues after a crash or a hand-over. `generate` answers in each
- * attempt. Your route calls [`runs.handle`](#runshandle) of the result. The chats need the option
- * `history`, and such a run never starts while the nodes are down.
+ * attempt. Your route calls [`runs.handle`](#runshandle) of the result. The `prefix` of the chats must
+ * cover all users, such as `"users/"`: a server continues only the runs below it.
  *
  * `runs.handle` and all later attempts use the client and the options of these chats. The token of this
  * client therefore needs the rights for the chats of all users.
@@ -510,17 +480,6 @@ export function createChatHandler<T extends ToolSet = ToolSet, R extends Request
 export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
   chats: Chats,
   generate: GenerateRun<M, D>,
-  options: RetryOptions,
-): Runs<M, D>
-/** Without `modelRetrySeconds`, no attempt has the cause "retry". */
-export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
-  chats: Chats,
-  generate: GenerateRun<M, D>,
-  options: RunsOptions,
-): Runs<M, D>
-export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
-  chats: Chats,
-  generate: GenerateRun<M, D>,
   options: RunsOptions,
 ): Runs<M, D> {
   const settings = (chats as Linked | undefined)?.[settingsKey]
@@ -528,12 +487,11 @@ export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
     throw new InvalidRequestError("Pass the result of createChats from this version of the package, and a function.")
   }
   const [mainstem, common] = settings
-  needHistory(common)
   const agent = markProtected(generate as unknown as GenerateRun)
   const runner = new Runner(mainstem, common, agent, options)
   const methods: RunsControls & RunsRoutes<M, D> = {
     handle: async (request, more) =>
-      createChats(mainstem, { ...common, prefix: checkPrefix(more?.prefix) }).handle(request, runs, more),
+      createChats(mainstem, { ...common, prefix: more?.prefix }).handle(request, runs, more),
     start: () => runner.start(),
     handOver: (more) => runner.handOver(more),
     handleWake: (request) => runner.handleWake(request),
@@ -541,8 +499,11 @@ export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
   }
   const called = reportingWrapper(generate as unknown as GenerateRun, common) as unknown as GenerateRun<M, D>
   const runs: Runs<M, D> = Object.assign(called, methods)
-  const answersFor: Linked[typeof answersKey] = (given, settings, chats) =>
-    given === runs ? answersOf(new ChatScope(...settings), chats, agent, runner) : undefined
+  const answersFor: Linked[typeof answersKey] = (given, settings, chats) => {
+    if (given !== runs) return undefined
+    checkCovered(settings[1].prefix, common.prefix)
+    return answersOf(new ChatScope(...settings), chats, agent, runner)
+  }
   return Object.defineProperty(runs, answersKey, { value: answersFor })
 }
 
@@ -551,27 +512,24 @@ export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
  * request, so you can make it in each request, with the folder of the signed-in user.
  *
  * ```ts
- * const prefix = path`users/${user}/chats/`
- * const chats = createChats(mainstem, {
- *   prefix, history: true, context: "store", fileUrls: [], commonFiles: true,
- * })
+ * const chats = createChats(mainstem, { prefix: path`users/${user}/chats/` })
  * ```
  *
  * Besides its own options, it has the [options of all adapters](javascript.md#options-of-all-adapters):
- * `prefix`, `ttlSeconds`, `leaseSeconds`, `waitUntil`, `onError` and `storedOnly`.
+ * `ttlSeconds`, `leaseSeconds`, `waitUntil`, `onError` and `storedOnly`.
  */
-export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Chats {
+export function createChats(mainstem: Mainstem, options: ChatsOptions): Chats {
   warnIfUntested("ai")
+  const scope = new ChatScope(mainstem, options)
   checkOptions(options)
   checkPollSeconds(options)
-  const scope = new ChatScope(mainstem, options)
   const withHistory = scope.withHistory.bind(scope)
 
   const chats: Chats = {
     ...answerMethods(scope, () => chats),
     resume: guarded(options, async (chatId, { ended, request } = {}) => resume(scope.chat(chatId), !!ended, request)),
-    stop: guarded(options, async (chatId, { answerId, answer } = {}) => {
-      await stop(scope.chat(chatId), answerId || answer || undefined)
+    stop: guarded(options, async (chatId, { answerId } = {}) => {
+      await stop(scope.chat(chatId), answerId || undefined)
       return new Response(null, { status: 204 })
     }),
     serve: (chatId, request) => serveChat({ scope, methods: chats }, chatId, request),
@@ -614,7 +572,7 @@ function answerMethods(scope: ChatScope, chats: () => Chats) {
   const { mainstem, options } = scope
   const answersFor = (generate: object) =>
     (generate as Linked | undefined)?.[answersKey]?.(generate, [mainstem, options], chats()) ??
-    answersOf(scope, chats(), reportingOldRuns(generate as GenerateRun, options))
+    answersOf(scope, chats(), generate as GenerateRun)
   return {
     handle: async (request, generate, more) => answersFor(generate).handle(request, more),
     answer: async (chat, generate, more) => answersFor(generate).answer(chat, more),
@@ -626,14 +584,13 @@ function answersOf(scope: ChatScope, methods: Chats, generate: GenerateRun, atte
   const answerer = { generate, attempts }
   return {
     handle<M extends UIMessage>(request: Request, more: HandleOptions<M> = {}) {
-      needHistory(scope.options)
       const respond = (request: Request) => handle({ scope, methods }, request, answerer, more)
       return attempts?.serve(request, respond) ?? respond(request)
     },
-    answer(chat: string | ChatRequest, { overlap, data }: RequestOptions = {}) {
+    answer(chat: ChatRequest, { overlap, data }: RequestOptions = {}) {
       return answer(scope, chat, answerer, { overlap, data })
     },
-    async start(chat: string | ChatRequest, { overlap, data }: RequestOptions = {}) {
+    async start(chat: ChatRequest, { overlap, data }: RequestOptions = {}) {
       const run = await startRun(scope, chat, answerer, { overlap, data, storedOnly: true, isOwn: true })
       const conflict = conflictOf(run)
       if (conflict) throw new ConflictError(conflict)
@@ -644,10 +601,7 @@ function answersOf(scope: ChatScope, methods: Chats, generate: GenerateRun, atte
 
 function fileMethods(scope: ChatScope) {
   const { options } = scope
-  const filesOfChat = (id: string) => {
-    needHistory(options)
-    return scope.chat(id).files
-  }
+  const filesOfChat = (id: string) => scope.chat(id).files
   return {
     addFile: guarded(options, async (chatId: string, file: Blob) => {
       if (!(file instanceof Blob)) throw new InvalidRequestError("The file is invalid. Pass a File or a Blob.")
@@ -677,7 +631,7 @@ function listMethods(scope: ChatScope) {
 }
 
 async function history(chat: Chat, options: PageOptions = {}): Promise<HistoryPage> {
-  const { page } = await readPage(chat, options, chat.options.maxContextBytes ?? Infinity)
+  const { page } = await readPage(chat, options, pageBytesOf(chat.options))
   // A resumed response has the earlier part of a continued answer. The model of this answer needs it here.
   const isForModel = runsOf(chat).some(({ id, isStarting }) => isStarting && id === page.answerId)
   if (page.isAnswering && !isForModel && page.messages.at(-1)?.role === "assistant") page.messages.pop()

@@ -2,8 +2,8 @@
 
 export interface StorageOptions {
   /**
-   * The folder in which the adapter stores its streams. End it with a slash. Without the slash, the prefix
-   * `users/1` would also reach the streams of `users/12`.
+   * The folder in which the adapter stores its streams. It must end with a slash, so that the prefix
+   * of one user cannot reach the streams of another.
    *
    * ```ts
    * createChats(mainstem, { prefix: path`users/${user}/chats/` })
@@ -48,7 +48,7 @@ export interface BackgroundOptions {
    * `after`, or Vercel's or Cloudflare's `waitUntil`.
    *
    * ```ts
-   * createChats(mainstem, { waitUntil: after })
+   * createChats(mainstem, { prefix, waitUntil: after })
    * ```
    *
    * @defaultValue none.

@@ -27,14 +27,13 @@ const loading: ChatListState = { chats: undefined, hasMore: false, error: undefi
 
 /**
  * Returns the state and the actions of one chat, and follows what all devices do in it. It needs the types
- * of the package `ai`, and a server with the option `history`.
+ * of the package `ai`.
  *
  * ```ts
  * const { messages, status, send, stop } = useSharedChat({ id, user })
  * ```
  *
- * The hook sends only the new message, and the model gets the others from the history, whatever the option
- * `context` of your server is.
+ * The hook sends only the new message, and the model gets the others from the history.
  */
 export function useSharedChat<M extends UIMessage = UIMessage>(
   options: SharedChatOptions<M>,
@@ -74,7 +73,7 @@ export function useSharedChat<M extends UIMessage = UIMessage>(
  * ```
  */
 export function useChatList(
-  options: ChatListOptions = {},
+  options: ChatListOptions,
 ): ChatListState & Pick<ChatList, "loadMore" | "rename" | "remove" | "setMetadata"> {
   const { api, user, limit, credentials } = options
   // Each render brings new objects and functions, which must not restart the request.

@@ -11,14 +11,13 @@ import {
   WrongUrlError,
 } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
+import { escapeName } from "../names.ts"
 import type { Reader, StreamMetadata } from "../reader.ts"
 import { sleep } from "../streams.ts"
 import { answerTimes, backoffMs } from "../times.ts"
 import type { CreateOptions, LeaseOptions, Writer } from "../writer.ts"
 import type { BackgroundOptions, StorageOptions } from "./options.ts"
 import { blockedText } from "./texts.ts"
-
-let hasWarned = false
 
 export function ttlOf({ ttlSeconds = 86_400 }: StorageOptions): { ttlSeconds: number | undefined } {
   return { ttlSeconds: ttlSeconds ?? undefined }
@@ -92,16 +91,17 @@ export function unlessRefused(error: unknown): undefined {
   if (!(error instanceof PermissionError) && !lacksRoom(error) && !isBlocked(error)) throw error
 }
 
-/** Warns once about a prefix with which an ID can select the streams of another prefix. */
+/** Throws for a prefix that is no folder. With "users/1", the ID "2x" would select a stream of "users/12". */
+export function checkPrefix(prefix: unknown): string {
+  if (typeof prefix === "string" && prefix.endsWith("/") && escapeName(prefix)) return prefix
+  throw new InvalidRequestError(
+    "The option prefix is missing or invalid. Pass a folder with a slash at its end, such as " +
+      "path`users/${user}/chats/`.",
+  )
+}
+
 export function prefixOf({ prefix }: StorageOptions, fallback: string): string {
-  if (prefix && !prefix.endsWith("/") && !hasWarned) {
-    hasWarned = true
-    console.warn(
-      `The prefix "${prefix}" does not end with a slash. With "users/1", the ID "2x" selects the stream "x" of ` +
-        '"users/12". Add the slash; it changes the names of the streams.',
-    )
-  }
-  return prefix ?? fallback
+  return prefix === "" ? prefix : checkPrefix(prefix ?? fallback)
 }
 
 /**
@@ -159,7 +159,7 @@ export async function* readForUser<T>(values: AsyncIterable<T>, options: Backgro
 
 export function numbered(index: number | undefined): number {
   if (index !== undefined) return index
-  throw new UnavailableError("The stream has no numbers of messages yet. Upgrade all nodes, and try again.")
+  throw new UnavailableError("The stream has no numbers of messages yet. Try again.")
 }
 
 /** Returns the messages of a read with their numbers. */
@@ -169,6 +169,13 @@ export async function* entriesOf<T>(
   for await (const { messages, index } of batches) {
     for (const [i, message] of messages.entries()) yield [numbered(index) + i, message]
   }
+}
+
+/** Returns the state of a stream that is expected, and may still be on its way to the store. */
+export async function awaitStream(reader: Pick<Reader, "info">, name: string, signal?: AbortSignal) {
+  // Unlike a read, info does not wait for a missing stream if a rule has wait_for_creation.
+  const find = () => reader.info(name, { signal })
+  return (await find()) ?? recheck(find, true)
 }
 
 /**
@@ -182,6 +189,8 @@ export async function* entriesFrom<T>(
   options: {
     signal: AbortSignal | undefined
     isInterruption: (message: T) => boolean
+    /** The result of `awaitStream`, if the caller has it. */
+    info?: StreamMetadata
     /** Can return another number for `first`. */
     firstOf?: (info: StreamMetadata) => Promise<number | undefined>
     /** Reports whether the result begins at this message, if it arrives during the wait for `first`. */
@@ -189,11 +198,10 @@ export async function* entriesFrom<T>(
   },
 ): AsyncGenerator<[number, T], void> {
   const { signal, isInterruption, firstOf, isRestart } = options
-  // Unlike the read, info does not wait for a missing stream if a rule has wait_for_creation.
-  const find = () => reader.info(name, { signal })
-  const info = await (async () => (await find()) ?? recheck(find, true))().catch((error: unknown) => {
+  const unlessAborted = (error: unknown) => {
     if (!signal?.aborted) throw error
-  })
+  }
+  const info = options.info ?? (await awaitStream(reader, name, signal).catch(unlessAborted))
   if (signal?.aborted) return
   if (!info) throw new NotFoundError(`${name} does not exist.`, { reason: "STREAM_NOT_FOUND" })
   first = (await firstOf?.(info)) ?? first

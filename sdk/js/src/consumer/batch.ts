@@ -10,7 +10,7 @@ import {
 import { sleep, within } from "../streams.ts"
 import { times } from "../times.ts"
 import { type Failure, failureOf, RetryAfterError } from "./failure.ts"
-import { type CallInfo, cancelCall, type Consumer, messageInfo, report, usesSignal } from "./handler.ts"
+import { cancelCall, type Consumer, type MessageInfo, messageInfo, report, usesSignal } from "./handler.ts"
 import type { Policy } from "./policy.ts"
 import { endOfAppend, type Grant, readGrant } from "./reads.ts"
 import type { Slots } from "./slots.ts"
@@ -58,7 +58,7 @@ export class LeasedBatch {
   readonly #consumer: Consumer
   #failure: Failure | undefined
   // The messages of the running call.
-  #call: CallInfo[] | undefined
+  #call: MessageInfo[] | undefined
   #handling: Promise<void> | undefined
   // The timeout of the running call, or its grace period after a cancellation.
   #timer: ReturnType<typeof setTimeout> | undefined
@@ -181,7 +181,7 @@ export class LeasedBatch {
     }
   }
 
-  #nextCall(end: number): CallInfo[] {
+  #nextCall(end: number): MessageInfo[] {
     const { next } = this
     const { callSize, suspects } = this.#consumer
     end = Math.min(end, next + callSize)
@@ -191,7 +191,7 @@ export class LeasedBatch {
     return call
   }
 
-  #infoAt(index: number): CallInfo {
+  #infoAt(index: number): MessageInfo {
     const { stream, index: first, next_index, key_prefix, up_to_date, attempt, crashes } = this.grant
     const upToDate = !!up_to_date && index === next_index - 1
     if (index > first) return messageInfo(stream, index, key_prefix, upToDate, 1)
@@ -199,7 +199,7 @@ export class LeasedBatch {
   }
 
   /** Reports whether the call succeeded. Its failure identifies no message, so it only shrinks the next calls. */
-  async #callWithSeveral(messages: unknown[], call: CallInfo[]): Promise<boolean> {
+  async #callWithSeveral(messages: unknown[], call: MessageInfo[]): Promise<boolean> {
     const { batchHandler, timeoutMs, suspects } = this.#consumer
     let nextSize = Math.ceil(call.length / 2)
     try {

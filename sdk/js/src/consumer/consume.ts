@@ -1,27 +1,24 @@
-// `consume` and `webhook`. Both run a worker, or fall back to wakes where the fetch request is not available.
-import { ignore, InvalidRequestError, PermissionError, UnavailableError, WrongUrlError } from "../errors.ts"
+// `consume` and `webhook`. Both run a worker.
+import type { Connection } from "../connection.ts"
+import { InvalidRequestError, UnavailableError, WrongUrlError } from "../errors.ts"
 import { escapeName } from "../names.ts"
 import { sleep } from "../streams.ts"
 import { consumerTimes, times } from "../times.ts"
 import { WebhookError, type WebhookRequest, type WebhookVerifier } from "../webhooks.ts"
-import { Fallback } from "./compat/fallback.ts"
-import { type CallInfo, type Consumer, report } from "./handler.ts"
+import { type Consumer, type MessageInfo, report } from "./handler.ts"
 import type { BatchOptions, ConsumeOptions, HandlerOptions, WebhookOptions } from "./options.ts"
 import { Pace } from "./pace.ts"
 import { exclusivePolicy, sharedPolicy, webhookPolicy } from "./policy.ts"
 import { Slots } from "./slots.ts"
-import { createWakeStream, subscribe } from "./subscription.ts"
-import { FetchSupport } from "./support.ts"
+import { subscribe } from "./subscription.ts"
 import { Suspects } from "./suspects.ts"
 import { Worker } from "./worker.ts"
 
-type Client = Pick<Consumer, "reader" | "connection" | "acknowledger">
-
 /** Checks the arguments of `mainstem.consume` or `mainstem.webhook`. */
 export function consumerOf<T>(
-  client: Client,
+  connection: Connection,
   name: string,
-  handler: (message: T, info: CallInfo) => unknown,
+  handler: (message: T, info: MessageInfo) => unknown,
   { concurrency = 16, timeoutSeconds = Infinity, onError }: HandlerOptions,
 ): Consumer {
   if (typeof name !== "string" || typeof handler !== "function") {
@@ -35,16 +32,16 @@ export function consumerOf<T>(
   }
   // A longer timer would overflow and fire at once.
   const timeoutMs = timeoutSeconds * 1000 < 2 ** 31 ? timeoutSeconds * 1000 : undefined
-  const path = `${client.connection.basePath}__ds/subscriptions/${escapeName(encodeURIComponent(name))}`
+  const path = `${connection.basePath}__ds/subscriptions/${escapeName(encodeURIComponent(name))}`
   const settings = { name, path, handler: handler as Consumer["handler"], concurrency, onError, timeoutMs }
-  return { ...client, ...settings, callSize: 1, pace: new Pace(), retryAfterMsMax: 0 }
+  return { connection, ...settings, callSize: 1, pace: new Pace(), retryAfterMsMax: 0 }
 }
 
 /** Checks the arguments of `mainstem.consumeBatches`. */
 export function batchConsumerOf<T>(
-  client: Client,
+  connection: Connection,
   name: string,
-  handler: (messages: T[], infos: CallInfo[]) => unknown,
+  handler: (messages: T[], infos: MessageInfo[]) => unknown,
   { batchSize = 100, ...options }: BatchOptions,
 ): Consumer {
   if (typeof handler !== "function") {
@@ -53,35 +50,26 @@ export function batchConsumerOf<T>(
   if (!Number.isInteger(batchSize) || batchSize < 1) {
     throw new InvalidRequestError("batchSize is not a positive whole number. Pass 1 or more.")
   }
-  const consumer = consumerOf<T>(client, name, (message, info) => handler([message], [info]), options)
-  const batchHandler = (messages: unknown[], infos: CallInfo[]) => handler(messages as T[], infos)
+  const consumer = consumerOf<T>(connection, name, (message, info) => handler([message], [info]), options)
+  const batchHandler = (messages: unknown[], infos: MessageInfo[]) => handler(messages as T[], infos)
   return { ...consumer, callSize: batchSize, batchHandler, suspects: new Suspects() }
 }
 
 /** Handles the messages of a subscription until the signal is aborted. */
 export async function consume(consumer: Consumer, pattern: string, options: ConsumeOptions): Promise<void> {
-  const { connection } = consumer
   const { shared = false, signal } = options
   const policy = shared ? sharedPolicy() : exclusivePolicy(consumer)
-  const support = new FetchSupport(consumer, shared)
-  const fallback = new Fallback(consumer)
-  let wakeStream: string | null | undefined
+  let isSubscribed = false
   while (!signal?.aborted) {
     try {
       // A subscription that an operator has deleted is not created again, because it would repeat all messages.
-      if (wakeStream === undefined) wakeStream = await subscribe(consumer, pattern, options)
-      if (!wakeStream || (await support.mayWork(signal))) {
-        if (wakeStream) await createWakeStream(connection, wakeStream, signal).catch(ignore(PermissionError))
-        const refusal = await new Worker(consumer, policy).run(signal)
-        if (!refusal) return
-        if (!wakeStream) throw refusal
-        support.onRefusal(refusal)
-      }
-      if (await fallback.consume(wakeStream, support, signal)) continue
+      if (!isSubscribed) await subscribe(consumer, pattern, options)
+      isSubscribed = true
+      return await new Worker(consumer, policy).run(signal)
     } catch (error) {
       if (signal?.aborted && error === signal.reason) return
       // A proxy can respond with 404 while it has no node.
-      const isOutage = error instanceof UnavailableError || (wakeStream !== undefined && error instanceof WrongUrlError)
+      const isOutage = error instanceof UnavailableError || (isSubscribed && error instanceof WrongUrlError)
       if (!isOutage) throw error
       report(consumer, error)
     }
@@ -97,23 +85,14 @@ export function webhook(
 ): (request: WebhookRequest) => Promise<Response> {
   if (!(seconds > 0)) throw new InvalidRequestError("seconds is not a positive number. Pass a time such as 20.")
   const durationMs = Math.min(seconds * 1000, consumerTimes.wakeMsMax)
-  const support = new FetchSupport(consumer, false)
-  const fallback = new Fallback(consumer)
   const workers = new RouteWorkers(consumer, durationMs)
   return async (request) => {
     try {
-      const wake = await verifier.verify(request)
-      const { subscription_id, callback_token } = wake
+      const { subscription_id, callback_token } = await verifier.verify(request)
       if (subscription_id !== consumer.name) {
         throw new WebhookError(`The webhook is for ${subscription_id}, not for ${consumer.name}. Check its URL.`)
       }
-      if (await support.mayWork()) {
-        const refusal = await workers.run(callback_token)
-        if (refusal === "busy") return new Response(null, { status: 503 })
-        if (!refusal) return new Response(null, { status: 204 })
-        support.onRefusal(refusal)
-      }
-      return new Response(null, { status: await fallback.serve(wake, durationMs) })
+      return new Response(null, { status: (await workers.run(callback_token)) ? 204 : 503 })
     } catch (error) {
       report(consumer, error)
       return new Response(null, { status: error instanceof WebhookError ? 401 : 503 })
@@ -135,15 +114,15 @@ class RouteWorkers {
     this.#slots = new Slots(consumer.concurrency)
   }
 
-  /** Returns the result of `Worker.run`, or "busy" if earlier requests use all slots. */
-  async run(token: string): Promise<Error | "busy" | undefined> {
+  /** Runs a worker to its end. The result is `false` if earlier requests use all slots. */
+  async run(token: string): Promise<boolean> {
     if (this.#heartbeats.size) await sleep(0) // After a blocked event loop, overdue heartbeats go first.
     for (const [worker, seenAt] of this.#heartbeats) {
       if (performance.now() - seenAt < times.silenceMs) continue
       this.#slots.evict(worker)
       this.#heartbeats.delete(worker)
     }
-    if (this.#slots.isFull) return "busy"
+    if (this.#slots.isFull) return false
 
     const policy = webhookPolicy(this.#consumer, token)
     const worker = new Worker(this.#consumer, policy, policy.awaitsStrays ? this.#slots : undefined)
@@ -152,7 +131,8 @@ class RouteWorkers {
     const heartbeat = setInterval(beat, times.beatMs)
     const limit = setTimeout(() => worker.stop(), this.#durationMs)
     try {
-      return await worker.run()
+      await worker.run()
+      return true
     } finally {
       clearInterval(heartbeat)
       clearTimeout(limit)

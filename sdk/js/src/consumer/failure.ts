@@ -12,8 +12,8 @@ import { MainstemError, shareWithCopies } from "../errors.ts"
  * ```
  *
  * The delay is limited to ten minutes, and the call counts as an attempt. `seconds` can be the text of a
- * `Retry-After` header, with a number or a date. If it gives no positive delay, or the cluster is below feature
- * level 13, the normal backoff applies.
+ * `Retry-After` header, with a number or a date. If it gives no positive delay, the normal
+ * backoff applies.
  */
 export class RetryAfterError extends MainstemError {
   override name = "RetryAfterError"

@@ -12,7 +12,7 @@ export interface HandlerOptions {
   /**
    * The time limit for one handler call. A call that exceeds it counts as a failed attempt, and its `signal` is
    * aborted. If the call is still running five seconds later, the consumer continues without it, so it can
-   * overlap with its retry. This option needs a cluster at feature level 12.
+   * overlap with its retry.
    *
    * @defaultValue no limit.
    */
@@ -30,7 +30,7 @@ export interface HandlerOptions {
 export interface ConsumeOptions extends HandlerOptions {
   /**
    * Shares the streams among all workers, like a consumer group. Each stream is leased to one worker at a time, so
-   * its messages stay in order. Without this option, or below feature level 12, one process works while the
+   * its messages stay in order. Without this option, one process works while the
    * others stand by.
    *
    * @defaultValue `false`.

@@ -25,8 +25,7 @@ const describedMax = 1000
 /** Returns the first messages of a grant that has only their offset. */
 export async function readGrant(connection: Connection, grant: Grant, signal: AbortSignal): Promise<unknown[]> {
   const { stream, offset, index, next_index } = grant
-  // An older node ignores `indexes`, and lets caches keep its response.
-  const query = `?offset=${offset}&indexes=${index}-${next_index}&cursor=${Math.random()}`
+  const query = `?offset=${offset}&indexes=${index}-${next_index}`
   const response = await connection.stream(stream, { signal }, query)
   const { headers } = response
   if (!/^application\/json/i.test(headers.get("Content-Type") ?? "")) {

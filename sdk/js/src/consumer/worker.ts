@@ -7,7 +7,6 @@ import { noop, within } from "../streams.ts"
 import { backoffMs, consumerTimes, times } from "../times.ts"
 import { type Ack, LeasedBatch, type Owner } from "./batch.ts"
 import { type Consumer, json, report } from "./handler.ts"
-import { messagesMax } from "./pace.ts"
 import type { Policy } from "./policy.ts"
 import type { Grant } from "./reads.ts"
 import { leasesMax, Scheduler } from "./scheduler.ts"
@@ -26,7 +25,7 @@ interface FetchRequest {
   acks: Ack[]
   max_streams: number
   max_messages: number
-  whole_appends?: true
+  whole_appends: boolean
   wait_ms: number
   exclusive: boolean
   stop: boolean
@@ -68,6 +67,8 @@ export class Worker implements Owner {
   #error: Error | undefined
 
   #sentAt = 0
+  // The arrival of the last response that had new batches.
+  #grantedAt = 0
   // The server ends the leases no earlier than this. After an expiry, it is 0 until all batches have ended.
   #leaseEnd = performance.now() + times.silenceMs
   // When the first event of each kind since the last request happened.
@@ -103,15 +104,15 @@ export class Worker implements Owner {
     return Math.min(this.#leaseEnd, Math.min(this.#unconfirmedAt, this.#unsent.progress) + times.beatMs)
   }
 
-  /** Works until it is stopped. If the first request is refused, it returns that error, because wakes may work. */
-  async run(signal?: AbortSignal): Promise<Error | undefined> {
+  /** Works until it is stopped. */
+  async run(signal?: AbortSignal): Promise<void> {
     if (signal?.aborted) return
     const stop = () => this.stop()
     signal?.addEventListener("abort", stop)
     try {
       await this.#loop()
     } catch (cause) {
-      if (!this.leaseMs && isRefusal(cause)) return cause as Error
+      if (!this.leaseMs && isRefusal(cause)) throw refusalOf(this.#consumer, cause)
       for (const batch of this.#held.values()) batch.cancel(cause)
       await this.#waitUntil(() => (this.#batches.size ? Infinity : 0))
       // Only an administrator gets 404.
@@ -219,7 +220,8 @@ export class Worker implements Owner {
       seq: ++this.#seq,
       acks: acks.slice(0, leasesMax),
       max_streams,
-      ...this.#batchLimit(),
+      max_messages: this.#consumer.pace.limit(this.#consumer.callSize),
+      whole_appends: this.policy.finishesAppends,
       wait_ms: mayWait ? this.#waitMs(acks, max_streams) : 0,
       stop: this.#isStopRequested && this.policy.mayHandOver(condition),
       ...this.policy.fields,
@@ -237,13 +239,6 @@ export class Worker implements Owner {
       case "leaving":
         return 0
     }
-  }
-
-  #batchLimit(): Pick<FetchRequest, "max_messages" | "whole_appends"> {
-    const { pace, callSize, retryAfterMsMax } = this.#consumer
-    const max_messages = pace.limit(callSize)
-    if (!this.policy.finishesAppends) return { max_messages }
-    return retryAfterMsMax ? { max_messages, whole_appends: true } : { max_messages: messagesMax }
   }
 
   #waitMs(acks: Ack[], demand: number): number {
@@ -291,6 +286,8 @@ export class Worker implements Owner {
     this.isPaused = !!response.paused
     this.#consumer.retryAfterMsMax = response.max_retry_after_ms ?? 0
     this.#unconfirmedAt = Infinity
+    // A crash repeats no idle time, so the wait for a slow response must not block its batches.
+    this.#unsent.progress += now - this.#advancedAt
     if (this.#leaseEnd || !this.#batches.size) this.#leaseEnd = this.#sentAt + response.waited_ms + this.leaseMs
 
     for (const { lease, keep } of acks) if (!keep) this.#held.delete(lease)
@@ -303,6 +300,7 @@ export class Worker implements Owner {
     for (const grant of response.streams) {
       if (this.#held.has(grant.lease)) continue
       const batch = new LeasedBatch(this.#consumer, this, grant)
+      this.#grantedAt = now
       this.#held.set(grant.lease, batch)
       this.#batches.queued.set(batch, now)
       this.slots.onGrant(grant)
@@ -318,7 +316,8 @@ export class Worker implements Owner {
     const { progress, end, stop } = this.#unsent
     if (stop < Infinity) return stop
     if (end < Infinity && !this.#batches.queued.size) return this.#batches.size ? end + consumerTimes.lingerMs : end
-    return Math.min(progress, end) < Infinity ? this.#sentAt + times.momentMs : Infinity
+    // After a slow fetch, the new batches first get their time. Otherwise the next one would ask for nothing.
+    return Math.min(progress, end) < Infinity ? Math.max(this.#sentAt, this.#grantedAt) + times.momentMs : Infinity
   }
 
   /** Waits until a time that each event can change. Meanwhile, it enforces the deadlines of the batches. */
@@ -350,10 +349,15 @@ export class Worker implements Owner {
   }
 }
 
-/** Reports whether an error can come from a node, proxy or authorisation service that only knows wakes. */
-function isRefusal(error: unknown): boolean {
-  if (!(error instanceof MainstemError)) return false
-  return [401, 403, 404, 405].includes(error.status ?? 0) || error.reason === "UPGRADE_UNFINISHED"
+/** Reports whether an error can come from a proxy or an authorisation service that does not permit the route. */
+function isRefusal(error: unknown): error is MainstemError {
+  return error instanceof MainstemError && [403, 404, 405].includes(error.status ?? 0)
+}
+
+function refusalOf({ path }: Consumer, cause: MainstemError): Error {
+  const { status, reason, message } = cause
+  const text = `The consumer cannot fetch. Allow POST ${path}/fetch for its token, and in each proxy.`
+  return new PermissionError(reason ? `${text} ${message}` : text, { status, reason, cause })
 }
 
 function workerName(): string {

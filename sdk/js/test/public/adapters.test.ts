@@ -40,9 +40,11 @@ describe("the interfaces of the frameworks", { concurrency: true, timeout }, () 
   it("AI SDK: only the last of concurrent answers runs", async () => {
     setTimes(deafModel)
     const id = unique()
-    const chats = createChats(mainstem)
+    const chats = createChats(mainstem, { prefix: "chats/" })
     assert.deepEqual([(await chats.resume(id)).status, (await chats.stop(id)).status], [204, 204])
-    const names = await Promise.all(range(0, 4).map(() => createChats(connect()).start(id, () => new ReadableStream())))
+    const names = await Promise.all(
+      range(0, 4).map(() => createChats(connect(), { prefix: "chats/" }).start(id, () => new ReadableStream())),
+    )
     const infos = await Promise.all(names.map((name) => mainstem.info(name)))
     assert.deepEqual(
       names.filter((_, i) => !infos[i]!.closed),
@@ -56,7 +58,7 @@ describe("the interfaces of the frameworks", { concurrency: true, timeout }, () 
   it("AI SDK: an answer stops its predecessor although the response to its entry is lost", async () => {
     setTimes(deafModel)
     const id = unique()
-    const start = (client = mainstem) => createChats(client).start(id, () => new ReadableStream())
+    const start = (client = mainstem) => createChats(client, { prefix: "chats/" }).start(id, () => new ReadableStream())
     const names = [await start()]
     const overtake = async () => names.push(await start())
     names.unshift(await start(connect({ fetch: overtakenFetch(`${id}/log`, overtake) })))
@@ -68,7 +70,7 @@ describe("the interfaces of the frameworks", { concurrency: true, timeout }, () 
   it("AI SDK: a model that cannot start ends its answer, and waitUntil waits for the end", async () => {
     const id = unique()
     const pending: Promise<unknown>[] = []
-    const chats = createChats(mainstem, { waitUntil: (promise) => pending.push(promise) })
+    const chats = createChats(mainstem, { prefix: "chats/", waitUntil: (promise) => pending.push(promise) })
     await assert.rejects(
       chats.answer(id, () => Promise.reject(new Error("no key"))),
       /no key/,

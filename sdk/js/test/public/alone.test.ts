@@ -18,7 +18,7 @@ interface Stage {
 }
 
 // The user who asks gets these tokens from the store.
-const readsStore = new Set<Framework>(["AI SDK, direct", "Workflow"])
+const readsStore = new Set<Framework>(["Workflow"])
 const compared = (Object.keys(frameworks) as Framework[]).filter((framework) => framework !== "Workflow")
 
 function read(tokens: AsyncIterable<string>) {

@@ -37,7 +37,13 @@ export class Server {
   readonly #thawed = deferred()
   readonly #work: Promise<unknown>[] = []
 
-  constructor(site: Site, generate: GenerateRun, options: ChatsOptions, own: Partial<RunsOptions>, sdk = today) {
+  constructor(
+    site: Site,
+    generate: GenerateRun,
+    options: Partial<ChatsOptions>,
+    own: Partial<RunsOptions>,
+    sdk = today,
+  ) {
     const send: typeof fetch = async (url, init = {}) => {
       const body =
         init.body instanceof ArrayBuffer ? Buffer.from(init.body).toString() : ((init.body as string | null) ?? "")
@@ -59,7 +65,7 @@ export class Server {
       sharedRequests: false,
     })
     this.chats = sdk.createChats(mainstem, {
-      history: true,
+      ...(sdk !== today && { history: true as never, context: "store" }),
       leaseSeconds: 120,
       prefix: site.prefix,
       ...background,
@@ -115,10 +121,10 @@ export class Site {
   constructor(connection: Partial<ConnectionOptions> = {}) {
     this.connection = connection
     this.mainstem = connect(connection)
-    this.chats = createChats(this.mainstem, { history: true, prefix: this.prefix })
+    this.chats = createChats(this.mainstem, { prefix: this.prefix })
   }
 
-  add(generate: GenerateRun, options: ChatsOptions = {}, own: Partial<RunsOptions> = {}, sdk = today): Server {
+  add(generate: GenerateRun, options: Partial<ChatsOptions> = {}, own: Partial<RunsOptions> = {}, sdk = today): Server {
     const server = new Server(this, generate, options, own, sdk)
     this.servers.push(server)
     return server

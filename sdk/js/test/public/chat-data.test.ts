@@ -4,6 +4,7 @@ import { describe, it } from "node:test"
 import type { UIMessage, UIMessageChunk } from "ai"
 import type { Chats } from "../../src/adapters/ai-sdk.ts"
 import { connect } from "./cluster.ts"
+import { Device } from "./devices.ts"
 import { Agent, answer, message, openServer, plain, question, routesOf } from "./pages.ts"
 import { all, streamOf, timeout, unique, until } from "./support.ts"
 
@@ -81,15 +82,18 @@ describe("the times of chats", { concurrency: true, timeout }, () => {
   it("reach a page that follows the chat", async (t) => {
     const [id, agent, { chats }] = [unique(), new Agent(), openServer()]
     await chats.addMessages(id, [message("q")])
-    const device = agent.follow(id, routesOf(chats, agent.generate))
-    t.after(device.close)
-    assert.deepEqual(await until("the times", () => device.state?.times), (await chats.history(id)).times)
+    const device = new Device(routesOf(chats, agent.generate), { id })
+    t.after(() => device.close())
+    assert.deepEqual(
+      await until("the times", () => device.state.times.q && device.state.times),
+      (await chats.history(id)).times,
+    )
   })
 })
 
 describe("a chat whose context is the store", { concurrency: true, timeout }, () => {
   it("refuses a question with parts of an answer, and takes files, data and metadata", async () => {
-    const [id, { chats, idle }] = [unique(), openServer({ context: "store" })]
+    const [id, { chats, idle }] = [unique(), openServer({})]
     const ask = (more: object) => chats.start({ id, messages: [{ ...message("q"), ...more }] }, answer("a"))
     for (const part of [
       { type: "tool-pay" },
@@ -112,7 +116,7 @@ describe("a chat whose context is the store", { concurrency: true, timeout }, ()
   })
 
   it("takes only the decision from an approval, and only the output from a result", async () => {
-    const [id, { chats, idle }] = [unique(), openServer({ context: "store" })]
+    const [id, { chats, idle }] = [unique(), openServer({})]
     const [pay, look] = ["pay", "look"].map((name) => ({ type: `tool-${name}`, toolCallId: name, input: {} }))
     const calls = ["pay", "look"].map((name) => ({
       type: "tool-input-available",

@@ -11,7 +11,7 @@ import {
   type UIMessage,
 } from "ai"
 import { MockLanguageModelV3 } from "ai/test"
-import type { ChatRequest, ChatsOptions, GenerateAnswer } from "../../src/adapters/ai-sdk.ts"
+import type { ChatRequest, ChatsOptions, GenerateRun } from "../../src/adapters/ai-sdk.ts"
 import { type ConnectionOptions, createToken, InvalidRequestError, path } from "../../src/index.ts"
 import { apiKey, connect, importRelease, privateKey, startNode, urls } from "./cluster.ts"
 import { answer, message, openServer, summary } from "./pages.ts"
@@ -47,7 +47,7 @@ function open(options: ChatsOptions = {}, connection: Partial<ConnectionOptions>
     return { type: "file", mediaType, filename: "f", url }
   }
   async function ask(messages: UIMessage[], more: Partial<ChatRequest> = {}) {
-    const generate: GenerateAnswer = (_, prompt) => (prompts.push(prompt), answer("fine")())
+    const generate: GenerateRun = (_, prompt) => (prompts.push(prompt), answer("fine")())
     await (await server.chats.answer({ id: "c", messages, ...more }, generate)).text()
     await idle()
     return contentOf(prompts.at(-1)!)
@@ -375,7 +375,7 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
       await steered.promise
       yield { type: "finish", finishReason: { unified: "stop", raw: "stop" }, usage } as const
     }
-    const generate: GenerateAnswer = async (abortSignal, messages, { steer }) => {
+    const generate: GenerateRun = async (abortSignal, messages, { steer }) => {
       const steering = experimental_createSteering()
       steer({ steer: (...args) => (steering.steer(...args), steered.resolve()) })
       const model = new MockLanguageModelV3({

@@ -182,9 +182,9 @@ describe("the format of chats", { concurrency: true, timeout }, () => {
       await mainstem.fetch(mainstem.url(name), { method: "PATCH", headers })
       const { messages, waiting, answerId } = await second.chats.history(id)
       assert.deepEqual([messages, waiting, !!answerId], [[], undefined, true])
-      await second.chats.stop(id, { answer: "another" })
+      await second.chats.stop(id, { answerId: "another" })
       if (ending === "ends") gate.resolve()
-      else await second.chats.stop(id, { answer: answerId })
+      else await second.chats.stop(id, { answerId: answerId })
       await Promise.all([first.idle(), second.idle()])
       assert.deepEqual([await texts(second.chats, id), first.errors, second.errors], [["q2", "a2"], [], []])
     })
@@ -208,7 +208,7 @@ describe("the format of chats", { concurrency: true, timeout }, () => {
 
   it("removes the TTL of a chat that gets a history", async () => {
     const [id, { chats, idle }] = [unique(), openServer()]
-    await all(mainstem.messages(await createChats(mainstem).start(id, answer("a1"))))
+    await all(mainstem.messages(await createChats(mainstem, { prefix: "chats/" }).start(id, answer("a1"))))
     const ttl = async () => (await all(mainstem.list(`chats/${id}/log`)))[0]!.ttl_seconds
     assert.equal(await ttl(), 86_400)
     await chats.start(question(id, "q2"), answer("a2"))

@@ -24,7 +24,7 @@ type Sdk = typeof adapter
 function siteOf(t: TestContext) {
   const [folder, errors, causes] = [`runs/${unique()}/`, [] as unknown[], [] as string[]]
   const prefix = `users/${folder}`
-  const chats = adapter.createChats(connect(), { prefix: `${prefix}ann/chats/`, history: true })
+  const chats = adapter.createChats(connect(), { prefix: `${prefix}ann/chats/` })
   // On a busy machine, the check at the start can report slow nodes.
   const onError = (error: unknown) => String(error).includes("It keeps trying") || errors.push(error)
   function add(agent: Options["agent"], more: Partial<Options> = {}, sdk: Sdk = adapter) {

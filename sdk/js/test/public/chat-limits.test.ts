@@ -23,7 +23,7 @@ const large = (id: string, bytes = 10_000) => message(id, "user", "x".repeat(byt
 const turns = (count: number) => range(0, count).flatMap((i) => [large(`q${i}`), message(`a${i}`, "assistant")])
 
 function open(options: ChatsOptions = {}) {
-  const { chats, idle } = openServer({ prefix: `${unique()}/`, context: "store", ...options })
+  const { chats, idle } = openServer({ prefix: `${unique()}/`, ...options })
   async function post(body: string, generate: GenerateRun = answer("fine"), more?: HandleOptions) {
     return chats.handle(new Request("http://localhost/api/chat", { method: "POST", body }), generate, more)
   }
@@ -195,7 +195,7 @@ function openUsers(options: ChatsOptions = {}, room = Infinity) {
     return fetch(url, init)
   }
   const mainstem = connect({ fetch: counted })
-  const chatsOf = (user: string) => createChats(mainstem, { prefix: `${folder}/${user}/`, history: true, ...options })
+  const chatsOf = (user: string) => createChats(mainstem, { prefix: `${folder}/${user}/`, ...options })
   const readsOf = (user: string) => [...live].filter(({ url }) => url.includes(`${folder}/${user}/`)).length
   // Polls as a tab does, until it gets a change.
   async function follow(serve: (request: Request) => Promise<Response>, query: Record<string, string>) {

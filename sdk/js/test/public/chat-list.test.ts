@@ -21,7 +21,7 @@ const kindsOfNodes: Record<string, typeof fetch> = {
 
 function follow(t: TestContext, chats: Chats, limit?: number) {
   const network = switchable((url, init) => chats.serveList(new Request(`http://localhost${url as string}`, init)))
-  const page = { list: new ChatList({ fetch: network.fetch, limit }), state: {} as ChatListState, network }
+  const page = { list: new ChatList({ user: null, fetch: network.fetch, limit }), state: {} as ChatListState, network }
   t.after(page.list.follow((state) => (page.state = state)))
   const shows = (...want: string[]) =>
     until(want.join(), () => page.state.chats && rows(page.state.chats).join() === want.join())

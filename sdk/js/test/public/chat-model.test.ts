@@ -6,9 +6,10 @@ import assert from "node:assert/strict"
 import { AsyncLocalStorage } from "node:async_hooks"
 import { it } from "node:test"
 import type { UIMessage } from "ai"
+import { Device } from "./devices.ts"
 import { Agent, approve, openServer, type Page, plain, routesOf, summary } from "./pages.ts"
 import { within } from "./streams.ts"
-import { deferred, range, timeout, unique, until } from "./support.ts"
+import { range, timeout, unique, until } from "./support.ts"
 
 const soakMs = Number(process.env.SOAK_SECONDS ?? 0) * 1000
 const stepsPerChat = 30
@@ -32,21 +33,15 @@ class World {
   readonly reader = openServer().chats
   readonly servers = [-60_000, 0, 60_000].map((offset) => {
     const server = openServer({}, { fetch: (url, init) => this.#toNodes(url, init), retrySeconds: 0 })
-    // On a busy machine, a model would answer before the log refuses its request. lastAnswer waits for the log.
-    const routes = routesOf(server.chats, async (...args) => {
-      if (!this.hold && this.fault !== "outage") await server.chats.lastAnswer(this.id)
-      return this.agent.generate(...args)
-    })
+    const routes = routesOf(server.chats, this.agent.generate)
     return { ...server, routes: (...args: Parameters<typeof fetch>) => clockOffset.run(offset, routes, ...args) }
   })
   readonly pages = range(0, 3).map(() => this.open([]))
-  readonly follower = this.agent.follow(this.id, routesOf(this.reader, this.agent.generate))
+  readonly follower = new Device(routesOf(this.reader, this.agent.generate), { id: this.id })
   readonly questions = new Set<string>()
   /** The answers whose tool call has a result. */
   readonly answered = new Map<string, UIMessage>()
   fault: "outage" | "lost writes" | "lost response" | undefined
-  /** The nodes get no request until the next response has begun, so its model starts without the log. */
-  hold: ReturnType<typeof deferred<void>> | undefined
   #state: number
   #losesWrite = false
 
@@ -62,8 +57,6 @@ class World {
   open(messages: UIMessage[]): Page {
     const send: typeof fetch = async (url, init) => {
       const response = await this.pick(this.servers).routes(url, init)
-      this.hold?.resolve()
-      this.hold = undefined
       if (this.fault !== "lost response") return response
       await response.body?.cancel()
       throw new TypeError("fetch failed")
@@ -82,7 +75,6 @@ class World {
 
   async #toNodes(url: RequestInfo | URL, init?: RequestInit): Promise<Response> {
     if (this.fault === "outage") return Response.json({ reason: "NO_LEADER" }, { status: 503 })
-    await this.hold?.promise
     const response = await fetch(url, init)
     const isWriteOfLog = (url as string).endsWith("/log")
     if (this.fault !== "lost writes" || !isWriteOfLog || !(this.#losesWrite = !this.#losesWrite)) return response
@@ -102,8 +94,9 @@ async function act(world: World, page: Page, action: string, n: number): Promise
   if (action === "outage") {
     world.fault = "outage"
     await page.sendMessage({ text: `unstored ${n}` })
-    await world.history()
+    await world.idle()
     world.fault = undefined
+    page.messages = page.messages.slice(0, -1)
   }
   await page.sendMessage({ text, messageId: action === "edit" ? any("user")?.id : undefined })
   return text
@@ -125,8 +118,6 @@ async function step(world: World, n: number): Promise<string> {
   const action = world.pick(actions)
   const fault = (world.fault = world.pick([undefined, undefined, undefined, "lost writes", "lost response"] as const))
   if (action === "outage") world.fault = undefined
-  if (["ask", "pay", "look", "fail", "slow"].includes(action) && world.pick([true, false, false, false]))
-    world.hold = deferred()
 
   const known = new Set(page.messages.map(({ id }) => id))
   let isDone = false
@@ -136,7 +127,7 @@ async function step(world: World, n: number): Promise<string> {
   await until("the end of the step", async () => {
     const wasDone = isDone
     const { answerId, messages } = await world.reader.history(world.id, { limit: 1 })
-    if (answerId && summary(messages)[0]?.startsWith("slow")) await stopper.stop(world.id, { answer: answerId })
+    if (answerId && summary(messages)[0]?.startsWith("slow")) await stopper.stop(world.id, { answerId })
     return wasDone && !answerId && (await within(50, world.idle()))
   })
   const question = await acted
@@ -168,10 +159,7 @@ async function runChat(seed: number): Promise<void> {
   try {
     for (const n of range(0, stepsPerChat)) steps.push(await step(world, n))
     const last = summary(await world.history())
-    await until(
-      "the follower",
-      () => summary(world.follower.page.messages).slice(-20).join() === last.slice(-20).join(),
-    )
+    await until("the follower", () => world.follower.texts.slice(-20).join() === last.slice(-20).join())
     const branches = await world.reader.branches(world.id, { limit: 100 })
     const stored = new Set([
       ...last,

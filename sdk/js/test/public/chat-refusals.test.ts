@@ -12,7 +12,7 @@ import { deferred, timeout, unique, until } from "./support.ts"
 function setUp() {
   const nodes = { areDown: false }
   const send: typeof fetch = (url, init) => (nodes.areDown ? Promise.reject(new TypeError("down")) : fetch(url, init))
-  const server = openServer({ context: "store" }, { fetch: send, retrySeconds: 600 })
+  const server = openServer({}, { fetch: send, retrySeconds: 600 })
   const calls: string[] = []
   const handle = handlerOf(server.chats, (_, __, run) => (calls.push(run.answerId), answer("a")()))
   const request = (line: string, body?: object) => {

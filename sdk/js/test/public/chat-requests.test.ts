@@ -149,7 +149,7 @@ describe("a request with answerId", { concurrency: true, timeout }, () => {
 
   for (const history of [true, false]) {
     it(`leaves the fields answerId and context to an application ${history ? "with" : "without"} a history`, async () => {
-      const [id, own, { chats, idle }] = [unique(), { answerId: unique(), context: "store" }, openServer({ history })]
+      const [id, own, { chats, idle }] = [unique(), { answerId: unique() }, openServer({ history })]
       for (const text of ["q1", "q2"]) {
         const generate: GenerateRun = (_, messages, { body }) =>
           answer(`${summary(messages).join()} ${body.context as string}`)()
@@ -171,7 +171,7 @@ describe("a model that has not started to answer", { concurrency: true, timeout 
       const [body, started, { chats, errors, idle }] = [named(unique(), "q"), deferred(), openServer()]
       const response = chats.answer(body, (signal) => (started.resolve(), react(signal)))
       await started.promise
-      await createChats(mainstem).stop(body.id, body.mainstem)
+      await createChats(mainstem, { prefix: "chats/" }).stop(body.id, body.mainstem)
       assert.deepEqual(await heard(response), ["abort"])
       await idle()
       assert.deepEqual([(await chats.history(body.id)).outcomes, errors], [{ q: "stopped" }, []])

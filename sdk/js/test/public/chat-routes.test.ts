@@ -23,15 +23,16 @@ interface Case {
   headers?: Record<string, string>
   body?: unknown
   text?: string
+  hex?: string
   ask?: object
   reason?: string
-  status?: number | { javascript?: number }
+  status?: number
   says?: string
   only?: string
 }
 
 const { reasons, stores, cases } = routes as unknown as {
-  reasons: Record<string, { javascript: number | null }>
+  reasons: Record<string, { status: number }>
   stores: Record<string, Store>
   cases: Record<string, Case>
 }
@@ -50,8 +51,6 @@ async function prepare(store: Store) {
   const prefix = `${unique()}/`
   const options: ChatsOptions = {
     prefix,
-    history: true,
-    context: "store",
     pageTools: [],
     maxFileBytes: 1000,
     maxContextBytes: 200_000,
@@ -70,12 +69,12 @@ async function prepare(store: Store) {
   return { chats: createChats(client, options), end }
 }
 
-function requestOf({ request, headers, body, text, ask }: Case): Request {
+function requestOf({ request, headers, body, text, hex, ask }: Case): Request {
   const [method, url] = expand(request).replace("API", api).split(" ")
   const fields = ask && Object.entries({ ...routes.ask, ...ask }).filter(([, value]) => value !== null)
   const content = text ?? JSON.stringify(fields ? Object.fromEntries(fields) : body)
   const init = { method, headers: { "Content-Type": "application/json", ...headers } }
-  return new Request(url!, { ...init, body: content && expand(content) })
+  return new Request(url!, { ...init, body: hex ? Buffer.from(hex, "hex") : content && expand(content) })
 }
 
 describe("the specification of the routes", { concurrency: 8, timeout }, () => {
@@ -86,10 +85,8 @@ describe("the specification of the routes", { concurrency: 8, timeout }, () => {
       const response = await chats.handle(requestOf(one), finish, { api: "/api/chat", maxBodyBytes: 256 * 1024 })
       const text = await response.text()
       await end()
-      const reason =
-        response.headers.get("Mainstem-Reason") ?? /"type":"error".*"mainstemReason":"(\w+)"/.exec(text)?.[1]
-      const status = typeof one.status === "number" ? one.status : one.status?.javascript
-      assert.deepEqual([response.status, reason], [status ?? reasons[one.reason!]!.javascript, one.reason], text)
+      const reason = response.headers.get("Mainstem-Reason") ?? undefined
+      assert.deepEqual([response.status, reason], [one.status ?? reasons[one.reason!]!.status, one.reason], text)
       assert.ok(text.includes(one.says ?? ""), text)
     })
   }

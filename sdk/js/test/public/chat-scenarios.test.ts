@@ -3,7 +3,7 @@ import assert from "node:assert/strict"
 import { describe, it, type TestContext } from "node:test"
 import type { UIMessage, UIMessageChunk } from "ai"
 import data from "../../../chat-scenarios.json" with { type: "json" }
-import type { ChatRequest, ChatsOptions, GenerateAnswer, Overlap } from "../../src/adapters/ai-sdk.ts"
+import type { ChatRequest, ChatsOptions, GenerateRun, Overlap } from "../../src/adapters/ai-sdk.ts"
 import { AuthenticationError, Mainstem } from "../../src/index.ts"
 import { connect } from "./cluster.ts"
 import { Followers, type RouteStep } from "./followers.ts"
@@ -46,7 +46,7 @@ interface Read {
 }
 
 interface Scenario {
-  options?: ChatsOptions
+  options?: Partial<ChatsOptions>
   log?: unknown[]
   runs?: Record<string, unknown[]>
   closes?: Record<string, Record<string, string>>
@@ -74,7 +74,7 @@ class Asked {
     this.#script = typeof answer === "string" ? [{ type: "start", messageId: answer }, ...say(answer)] : answer
   }
 
-  readonly generate: GenerateAnswer = (signal, messages, answer) => {
+  readonly generate: GenerateRun = (signal, messages, answer) => {
     this.prompt = summary(messages)
     this.calls = messages
       .flatMap(({ parts }) => parts.filter((part) => "toolCallId" in part))
@@ -105,9 +105,9 @@ class Stage {
   readonly #asked = new Map<string, Asked>()
   readonly #followers = new Followers(this.id)
   readonly #errors: unknown[] = []
-  readonly #options: ChatsOptions | undefined
+  readonly #options: Partial<ChatsOptions> | undefined
 
-  constructor(options: ChatsOptions | undefined) {
+  constructor(options: Partial<ChatsOptions> | undefined) {
     this.#options = options
   }
 
@@ -128,7 +128,7 @@ class Stage {
     if (step.openBranch !== undefined) await chats.openBranch(id, (await chats.branches(id))[step.openBranch]!.id)
     if (step.rename) await chats.rename(id, step.rename)
     await this.#followers.act(chats, step)
-    if (step.stop) await chats.stop(id, { answer: step.stop === true ? undefined : this.#asked.get(step.stop)!.id })
+    if (step.stop) await chats.stop(id, { answerId: step.stop === true ? undefined : this.#asked.get(step.stop)!.id })
     if (step.continue) this.#asked.get(step.continue)!.gate.resolve()
   }
 
@@ -172,9 +172,7 @@ class Stage {
     }
     await this.#followers.check(chats, step)
     await idle()
-    // Only the first scenario with such an approval gets this warning.
-    const errors = this.#errors.filter((error) => !String(error).includes("an approval that only the browser has"))
-    assert.deepEqual(errors, [])
+    assert.deepEqual(this.#errors, [])
   }
 
   /** Lets the models end, which would otherwise keep the process alive after a failure. */
@@ -182,18 +180,16 @@ class Stage {
     return this.#openServer().chats.delete(this.id)
   }
 
-  #openServer(more?: ChatsOptions) {
+  #openServer() {
     return openServer({
       ...this.#options,
-      ...more,
       prefix: `${this.id}/`,
       onError: (error) => this.#errors.push(error),
     })
   }
 
   async #ask({ request, answer, overlap, as, refused, model, calls }: Step): Promise<void> {
-    // On a busy machine, the model would answer without the log, and so before its refusal.
-    const { chats, idle } = this.#openServer(refused ? { storedOnly: true } : {})
+    const { chats, idle } = this.#openServer()
     const asked = new Asked(answer!)
     const body = { ...request, id: this.id, messages: request!.messages.map(messageOf) }
     const response = await chats.answer(body, asked.generate, { overlap })

@@ -122,7 +122,7 @@ describe("the sequence of a run", { concurrency: true, timeout }, () => {
     for (const [outcome, model] of Object.entries(models)) {
       const id = unique()
       const name = await chats.start(id, model)
-      if (outcome === "stopped") await createChats(mainstem).stop(id)
+      if (outcome === "stopped") await createChats(mainstem, { prefix: "chats/" }).stop(id)
       await idle()
       assert.deepEqual((await mainstem.info(name))!.labels, { outcome })
     }
@@ -281,7 +281,10 @@ describe("the sequence of a run", { concurrency: true, timeout }, () => {
   })
 
   it("refuses a value of pageTools that is no list of names", () => {
-    assert.throws(() => createChats(mainstem, { pageTools: "look" as never }), /Pass a list with the names/)
+    assert.throws(
+      () => createChats(mainstem, { prefix: "chats/", pageTools: "look" as never }),
+      /Pass a list with the names/,
+    )
   })
 
   it("names the remedy if the nodes are too old", async () => {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { createUIMessageStream, type UIMessageChunk } from "ai"
-import { createChats, directFetch, type GenerateAnswer } from "../../src/adapters/ai-sdk.ts"
+import { createChats, type GenerateRun } from "../../src/adapters/ai-sdk.ts"
 import { InvalidRequestError, type MainstemError } from "../../src/index.ts"
 import { setTimes } from "../times.ts"
 import { connect } from "./cluster.ts"
@@ -67,42 +67,35 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
     assert.deepEqual([agent.calls.length, pages.filter(({ error }) => /has changed/.test(`${error}`)).length], [1, 3])
   })
 
-  for (const direct of [false, true]) {
-    it(`runs no finished tool again in a page that resumes${direct ? ", with direct" : ""}`, async () => {
-      const [id, agent, gate] = [unique(), new Agent(), deferred()]
-      const { chats, idle } = openServer({ direct })
-      const call = (toolCallId: string, toolName = "look"): UIMessageChunk => ({
-        type: "tool-input-available",
-        toolCallId,
-        toolName,
-        input: { a: 1 },
-      })
-      const failure: UIMessageChunk = { type: "tool-output-error", toolCallId: "2", errorText: "no" }
-      const routes = directFetch(
-        mainstem,
-        routesOf(chats, (_, messages) =>
-          messages.length === 1
-            ? streamOf(call("1"))
-            : streamOf(call("2", "other"), failure, gate.promise, ...say("done")),
-        ),
-      )
-      const page = agent.open(id, routes)
-      const sent = page.sendMessage({ text: "q" })
-      await shows({ page }, "q", "output-available output-error")
-      await until("the stored error", async () => (await mainstem.info((await chats.lastAnswer(id))!))?.nextIndex === 3)
-      const reloaded = agent.open(id, routes, (await reader.history(id)).messages)
-      const resumed = reloaded.resumeStream()
-      await shows({ page: reloaded }, "q", "output-available output-error")
-      gate.resolve()
-      await Promise.all([sent, resumed]).then(idle)
-      assert.deepEqual([plain(reloaded.messages), agent.calls], [plain(page.messages), ["1"]])
-      assert.deepEqual(plain((await reader.history(id)).messages), plain(page.messages))
+  it(`runs no finished tool again in a page that resumes`, async () => {
+    const [id, agent, gate] = [unique(), new Agent(), deferred()]
+    const { chats, idle } = openServer()
+    const call = (toolCallId: string, toolName = "look"): UIMessageChunk => ({
+      type: "tool-input-available",
+      toolCallId,
+      toolName,
+      input: { a: 1 },
     })
-  }
+    const failure: UIMessageChunk = { type: "tool-output-error", toolCallId: "2", errorText: "no" }
+    const routes = routesOf(chats, (_, messages) =>
+      messages.length === 1 ? streamOf(call("1")) : streamOf(call("2", "other"), failure, gate.promise, ...say("done")),
+    )
+    const page = agent.open(id, routes)
+    const sent = page.sendMessage({ text: "q" })
+    await shows({ page }, "q", "output-available output-error")
+    await until("the stored error", async () => (await mainstem.info((await chats.lastAnswer(id))!))?.nextIndex === 3)
+    const reloaded = agent.open(id, routes, (await reader.history(id)).messages)
+    const resumed = reloaded.resumeStream()
+    await shows({ page: reloaded }, "q", "output-available output-error")
+    gate.resolve()
+    await Promise.all([sent, resumed]).then(idle)
+    assert.deepEqual([plain(reloaded.messages), agent.calls], [plain(page.messages), ["1"]])
+    assert.deepEqual(plain((await reader.history(id)).messages), plain(page.messages))
+  })
 
   it("equals the page if a stream has data before its start, and several IDs", async () => {
     const [id, { chats, idle }] = [unique(), openServer()]
-    const generate: GenerateAnswer = () =>
+    const generate: GenerateRun = () =>
       createUIMessageStream({
         execute({ writer }) {
           for (const data of [1, 2]) writer.write({ type: "data-step", id: "s", data })
@@ -122,7 +115,7 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
 
   it("gives generate a history that ends with its approval", async () => {
     const [id, agent, { chats }] = [unique(), new Agent(), openServer()]
-    const generate: GenerateAnswer = async (signal, _, run) =>
+    const generate: GenerateRun = async (signal, _, run) =>
       agent.generate(signal, (await chats.history(id)).messages, run)
     const page = agent.open(id, routesOf(chats, generate))
     await page.sendMessage({ text: "pay" })
@@ -130,14 +123,10 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
     assert.deepEqual([summary(page.messages), agent.calls.length], [["pay", "output-available re done"], 1])
   })
 
-  for (const [direct, gainsPart] of [
-    [false, false],
-    [false, true],
-    [true, true],
-  ]) {
+  for (const gainsPart of [false, true]) {
     const result = gainsPart ? "is refused if the answer gains a part" : "gets its later results"
-    it(`lets an approval wait for the running answer, and ${result}${direct ? ", with direct" : ""}`, async () => {
-      const [id, gate, first, second] = [unique(), deferred(), openServer(), openServer({ direct })]
+    it(`lets an approval wait for the running answer, and ${result}`, async () => {
+      const [id, gate, first, second] = [unique(), deferred(), openServer(), openServer()]
       const call = (toolCallId: string) => ({ toolCallId, input: {} })
       const name = await first.chats.start(question(id, "q"), () =>
         streamOf<UIMessageChunk>(
@@ -162,7 +151,7 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
         return streamOf<UIMessageChunk>({ type: "tool-output-available", toolCallId: "1", output: "paid" })
       })
       const body = JSON.stringify({ id, messages: [message("q"), approved] })
-      const response = await directFetch(mainstem, routes)("/", { method: "POST", body })
+      const response = await routes("/", { method: "POST", body })
       assert.deepEqual([(await mainstem.info(name))!.closed, prompts], [false, []])
       gate.resolve()
       assert.match(await response.text(), gainsPart ? /has changed/ : /paid/)
@@ -174,32 +163,30 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
     })
   }
 
-  for (const context of ["page", "store"] as const) {
-    it(`gives the model no step that a stop has left with only reasoning, with the context of the ${context}`, async () => {
-      const [id, { chats, idle }] = [unique(), openServer({ context })]
-      const think = (id: string): UIMessageChunk[] => [
-        { type: "start-step" },
-        { type: "reasoning-start", id },
-        { type: "reasoning-delta", id, delta: id },
-      ]
-      const answers = [think("r1"), [...think("r2"), ...say("a2"), ...think("r3"), ...say("")], say("a3")]
-      let prompt: string[] = []
-      const generate: GenerateAnswer = (_, messages) => {
-        prompt = summary(messages)
-        return streamOf<UIMessageChunk>(...answers.shift()!, { type: "abort" })
-      }
-      for (const text of ["q1", "q2", "q3"]) {
-        const { messages } = await chats.history(id)
-        await chats.start({ id, messages: [...messages, message(text)] }, generate).then(idle)
-      }
-      assert.deepEqual(prompt, ["q1", "q2", "r2 a2", "q3"])
-      assert.deepEqual(await texts(id), ["q1", "r1", "q2", "r2 a2 r3 ", "q3", "a3"])
-    })
-  }
+  it(`gives the model no step that a stop has left with only reasoning`, async () => {
+    const [id, { chats, idle }] = [unique(), openServer()]
+    const think = (id: string): UIMessageChunk[] => [
+      { type: "start-step" },
+      { type: "reasoning-start", id },
+      { type: "reasoning-delta", id, delta: id },
+    ]
+    const answers = [think("r1"), [...think("r2"), ...say("a2"), ...think("r3"), ...say("")], say("a3")]
+    let prompt: string[] = []
+    const generate: GenerateRun = (_, messages) => {
+      prompt = summary(messages)
+      return streamOf<UIMessageChunk>(...answers.shift()!, { type: "abort" })
+    }
+    for (const text of ["q1", "q2", "q3"]) {
+      const { messages } = await chats.history(id)
+      await chats.start({ id, messages: [...messages, message(text)] }, generate).then(idle)
+    }
+    assert.deepEqual(prompt, ["q1", "q2", "r2 a2", "q3"])
+    assert.deepEqual(await texts(id), ["q1", "r1", "q2", "r2 a2 r3 ", "q3", "a3"])
+  })
 
   it("answers a question that passes over an approval, and does not run the tool", async () => {
     const [id, agent] = [unique(), new Agent()]
-    const page = agent.open(id, routesOf(openServer({ context: "store" }).chats, agent.generate))
+    const page = agent.open(id, routesOf(openServer({}).chats, agent.generate))
     for (const text of ["pay", "no"]) await page.sendMessage({ text })
     assert.deepEqual([summary(page.messages), agent.calls], [["pay", "approval-requested", "no", "re no"], []])
   })
@@ -258,7 +245,7 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
       return fetch(url, init)
     }
     const [client, work] = [connect({ fetch: slow }), [] as Promise<unknown>[]]
-    const options = { prefix: `${user}chats/`, history: true, onError() {}, waitUntil: work.push.bind(work) }
+    const options = { prefix: `${user}chats/`, onError() {}, waitUntil: work.push.bind(work) }
     await createChats(client, options).answer(question("c", "private"), () => streamOf(...say("a"), erased.promise))
     await client.deletePrefix(user, { erase: true })
     erased.resolve()
@@ -326,7 +313,7 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
   })
 
   it("opens and continues a chat that has a tool call without a state", async () => {
-    const [id, { chats, errors, idle }] = [unique(), openServer({ context: "store" })]
+    const [id, { chats, errors, idle }] = [unique(), openServer({})]
     await chats.addMessages(id, [
       { id: "a", role: "assistant", parts: [{ type: "tool-call", toolCallId: "c" } as never] },
     ])
@@ -365,7 +352,7 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
         /The ID is too long/,
       )
       await assert.rejects(
-        createChats(mainstem).answer(id, () => assert.fail()),
+        createChats(mainstem, { prefix: "chats/" }).answer(id, () => assert.fail()),
         { status: 414 },
       )
     }
@@ -375,7 +362,7 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
 
   it("rejects wrong options and arguments, and warns about a prefix without its slash", async (t) => {
     const id = unique()
-    for (const options of [{ overlap: "wait" }, { context: "store" }, { history: true, overlap: "queue" }]) {
+    for (const options of [{ overlap: "wait" }, {}, { overlap: "queue" }]) {
       assert.throws(() => createChats(mainstem, options as never), InvalidRequestError)
     }
     await reader.addMessages(id, [message("q")])
@@ -477,9 +464,9 @@ describe("a question during an answer", { concurrency: true, timeout }, () => {
     const next = await until("the next answer", () =>
       reader.history(id).then((page) => page.answerId !== answerId && page.answerId),
     )
-    await reader.stop(id, { answer: answerId })
+    await reader.stop(id, { answerId: answerId })
     assert.deepEqual([(await reader.history(id)).answerId, response.headers.get("Mainstem-Answer")], [next, next])
-    await reader.stop(id, { answer: next })
+    await reader.stop(id, { answerId: next })
     assert.match(await response.text(), /"abort"/)
   })
 
@@ -490,7 +477,7 @@ describe("a question during an answer", { concurrency: true, timeout }, () => {
       if (init?.method === "POST") await sleep(300)
       return response
     }
-    const { chats, idle } = openServer({ context: "store" }, { fetch: send })
+    const { chats, idle } = openServer({}, { fetch: send })
     const page = agent.open(id, routesOf(chats, agent.generate))
     await reader.stop(id)
     await page.sendMessage({ text: "a" })
@@ -503,115 +490,11 @@ describe("a question during an answer", { concurrency: true, timeout }, () => {
     const [id, nodes] = [unique(), gatedFetch()]
     const { chats, errors, idle } = openServer({}, { fetch: nodes.fetch })
     const response = await chats.answer(question(id, "q"), (signal) => streamOf(...say("a"), aborted(signal)))
-    await reader.stop(id, { answer: response.headers.get("Mainstem-Answer") })
+    await reader.stop(id, { answerId: response.headers.get("Mainstem-Answer") })
     nodes.open()
     assert.match(await response.text(), /"abort"/)
     await idle()
     const { messages, outcomes } = await reader.history(id)
     assert.deepEqual([summary(messages), Object.values(outcomes!), errors], [["q", "a"], ["stopped"], []])
-  })
-})
-
-describe("a page that follows a chat", { concurrency: true, timeout }, () => {
-  function setUp(t: { after: (close: () => void) => void }, options = {}) {
-    const [id, agent, gate] = [unique(), new Agent(), deferred()]
-    agent.gate = gate.promise
-    const open = () => {
-      const network = switchable(routesOf(openServer(options).chats, agent.generate))
-      const device = Object.assign(agent.follow(id, network.fetch), { network })
-      t.after(device.close)
-      return device
-    }
-    return { id, agent, gate, laptop: open(), phone: open() }
-  }
-
-  it("shows what another device does, runs none of its tools, and stops its answer", async (t) => {
-    const { agent, laptop, phone } = setUp(t)
-    await laptop.page.sendMessage({ text: "look" })
-    await shows(phone, "look", "output-available re done")
-    await phone.page.sendMessage({ text: "pay", messageId: phone.page.messages[0]!.id })
-    await shows(laptop, "pay", "approval-requested")
-    await approve(laptop.page)
-    const sent = laptop.page.sendMessage({ text: "slow" })
-    await shows(phone, "pay", "output-available re done", "slow", "re ")
-    assert.equal(phone.state?.isAnswering, true)
-    await phone.transport.stop()
-    await sent
-    for (const device of [laptop, phone]) {
-      await until(
-        "the outcome",
-        () => !device.state!.isAnswering && Object.values(device.state!.outcomes).join() === "stopped",
-      )
-    }
-    assert.deepEqual([plain(phone.page.messages), agent.calls.length], [plain(laptop.page.messages), 2])
-  })
-
-  it("continues its own answer and that of another page after a break of the network", async (t) => {
-    const { gate, laptop, phone } = setUp(t)
-    const sent = laptop.page.sendMessage({ text: "slow" })
-    for (const device of [laptop, phone]) {
-      await shows(device, "slow", "re ")
-      device.network.fail()
-      await until("the error", () => device.state!.error)
-    }
-    gate.resolve()
-    for (const device of [laptop, phone]) device.network.recover()
-    await sent
-    assert.deepEqual([summary(laptop.page.messages), laptop.page.error], [["slow", "re slow"], undefined])
-    await shows(phone, "slow", "re slow")
-    await until("the connection", () => !phone.state!.error && !laptop.state!.error)
-  })
-
-  it("keeps a question whose request has failed, and sends it again", async (t) => {
-    const { id, laptop, phone } = setUp(t)
-    await phone.page.sendMessage({ text: "one" })
-    phone.network.fail()
-    await phone.page.sendMessage({ text: "two" })
-    await phone.page.regenerate()
-    await shows(laptop, "one", "re one")
-    await laptop.page.sendMessage({ text: "three" })
-    phone.network.recover()
-    await shows(phone, "one", "re one", "three", "re three", "two")
-    await phone.page.regenerate()
-    for (const device of [laptop, phone]) await shows(device, "one", "re one", "three", "re three", "two", "re two")
-    assert.deepEqual(await reader.branches(id), [])
-  })
-
-  it("hides nothing that it has missed", async (t) => {
-    const { id, laptop, phone } = setUp(t)
-    await laptop.page.sendMessage({ text: "one" })
-    await until("the answer", () => summary(phone.page.messages).join() === "one,re one" && !phone.state!.isAnswering)
-    phone.close()
-    await laptop.page.sendMessage({ text: "two" })
-    await until("the end", async () => (await texts(id)).length === 4)
-    await phone.page.sendMessage({ text: "three" })
-    await shows(laptop, "one", "re one", "two", "re two", "three", "re three")
-  })
-
-  it("shows the running answer while its question waits", async (t) => {
-    const { gate, laptop, phone } = setUp(t, { overlap: "wait" })
-    void laptop.page.sendMessage({ text: "slow" })
-    await shows(phone, "slow", "re ")
-    const sent = phone.page.sendMessage({ text: "next" })
-    await until("the question", async () => (await reader.history(phone.page.id)).waiting)
-    await shows(phone, "slow", "re ", "next")
-    gate.resolve()
-    await sent
-    for (const device of [laptop, phone]) await shows(device, "slow", "re slow", "next", "re next")
-  })
-
-  it("keeps the older messages that it has loaded", async (t) => {
-    const { id, laptop } = setUp(t)
-    const messages = range(0, 60).map((i) => `q${i}`)
-    await reader.addMessages(
-      id,
-      messages.map((text) => message(text)),
-    )
-    await shows(laptop, ...messages.slice(35))
-    await laptop.transport.loadOlder()
-    await reader.addMessages(id, [message("last")])
-    await shows(laptop, ...messages.slice(10), "last")
-    await laptop.transport.loadOlder()
-    assert.deepEqual([summary(laptop.page.messages), laptop.state!.hasOlder], [[...messages, "last"], false])
   })
 })

@@ -28,6 +28,9 @@ const keysFile = join(directory, "keys.toml")
 const newKey = `"$0" auth new-key --name test --scopes admin --streams '**' 2>&1 >"$1" | grep -o 'ms_[^ ]*'`
 export const apiKey = execFileSync("sh", ["-c", newKey, program, keysFile], { encoding: "utf8" }).trim()
 
+const joinTokenFile = join(directory, "join-token")
+execFileSync(program, ["cluster", "new-token", "--file", joinTokenFile], { stdio: "ignore" })
+
 // The ports are below those of outgoing connections and of the tests in Go.
 let nextPort = 10_000 + Math.floor(Math.random() * 9000)
 
@@ -66,6 +69,7 @@ const nodes = [0, 1, 2].map((i) => {
     "raft-heartbeat-timeout": "3s",
     "raft-election-timeout": "3s",
     "raft-leader-lease-timeout": "3s",
+    "join-token-file": joinTokenFile,
     "auth-keys": keysFile,
     "auth-jwt-key": join(directory, "public.pem"),
     "auth-jwt-leeway": "1s",

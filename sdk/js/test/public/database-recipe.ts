@@ -133,7 +133,7 @@ export async function testReceiver(
     const isEnd = (url as string).endsWith("/log") && (await new Response(init?.body).text()).includes('"type":"end"')
     return isEnd ? Promise.reject(new TypeError("fetch failed")) : fetch(url, init)
   }
-  const dying = openServer({ prefix, context: "store" }, { ...connection, fetch: send, retrySeconds: 0 })
+  const dying = openServer({ prefix }, { ...connection, fetch: send, retrySeconds: 0 })
   await dying.chats.start({ id, messages: [message("last")] }, async function* () {
     await lastToken.promise
     yield { type: "message-metadata", messageMetadata: { tokens: { call: 12 } } }

@@ -72,7 +72,7 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
       // Without the ID of the answer, the stop of a chat needs the log. chats.test.ts has the case with the ID.
       if (framework === "AI SDK") {
         nodes.open()
-        await until("the run", () => createChats(mainstem).lastAnswer(id))
+        await until("the run", () => createChats(mainstem, { prefix: "chats/" }).lastAnswer(id))
       }
       await frameworks[framework](connect(), settings).stop(id)
       nodes.open()
@@ -178,7 +178,7 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
       chats.stop,
       chats.lastAnswer,
       chats.delete,
-      createChats(client, { ...options, history: true }).history,
+      createChats(client, { prefix: "chats/", ...options }).history,
       (id) => context.resumableStream(id, () => streamOf()),
       (id) => context.createNewResumableStream(id, () => streamOf()),
       context.resumeExistingStream,
@@ -212,7 +212,7 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
     const { chats, errors } = server({ fetch: send }, { leaseSeconds: 3 })
     const gate = deferred()
     const asker = page(await chats.answer(id, () => streamOf(delta("a"), gate.promise, delta("b"), deferred().promise)))
-    const name = await until("the answer", () => createChats(mainstem).lastAnswer(id))
+    const name = await until("the answer", () => createChats(mainstem, { prefix: "chats/" }).lastAnswer(id))
     isOffline = true
     assert.equal((await all(mainstem.messages<UIMessageChunk>(name))).at(-1)?.type, "error")
     isOffline = false
@@ -225,7 +225,7 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
   }
 
   it("keeps the answer after its lease has expired, and another server can still stop it", () =>
-    stopAfterExpiry(createChats(mainstem).stop))
+    stopAfterExpiry(createChats(mainstem, { prefix: "chats/" }).stop))
 
   it("loses an answer with an expired lease to the next question at another server", () =>
     stopAfterExpiry((id) => server().chats.start(id, () => streamOf(delta("c")))))
@@ -271,7 +271,7 @@ describe("the edges of the frameworks", { concurrency: true, timeout }, () => {
         onEnd,
       }),
     )
-    await createChats(mainstem).stop(id)
+    await createChats(mainstem, { prefix: "chats/" }).stop(id)
     await idle()
     assert.equal(saved, true)
   })
@@ -282,8 +282,8 @@ describe("the edges of the frameworks", { concurrency: true, timeout }, () => {
     const { chats } = server()
     const pull = (queue: ReadableStreamDefaultController) => sleep(50).then(() => queue.enqueue(delta("a")))
     const asker = page(await chats.answer(id, () => new ReadableStream({ pull, cancel: cancelled.resolve })))
-    await until("the answer", () => createChats(mainstem).lastAnswer(id))
-    await createChats(mainstem).stop(id)
+    await until("the answer", () => createChats(mainstem, { prefix: "chats/" }).lastAnswer(id))
+    await createChats(mainstem, { prefix: "chats/" }).stop(id)
     await cancelled.promise
     assert.match(await asker.text(), /data: {"type":"abort"}\s+data: \[DONE\]\s+$/)
   })
@@ -300,7 +300,7 @@ describe("the edges of the frameworks", { concurrency: true, timeout }, () => {
       await until("the TTL", async () => !(await all(mainstem.list(`${id}/`))).length)
       const reloaded = page(await chats.resume(id))
       await Promise.all([asker.reach(": keep-alive\n\n"), reloaded.reach(": keep-alive\n\n")])
-      await createChats(mainstem).stop(id)
+      await createChats(mainstem, { prefix: "chats/" }).stop(id)
       assert.match(await asker.text(), /"abort"/)
     }))
 

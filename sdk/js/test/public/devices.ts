@@ -51,11 +51,16 @@ export class Device {
   #unsubscribe: () => void
   #isClosed = false
 
-  constructor(routes: typeof fetch, options: SharedChatOptions, storage = new Map<string, string>()) {
+  constructor(
+    routes: typeof fetch,
+    options: Partial<SharedChatOptions> & { id: string },
+    storage = new Map<string, string>(),
+  ) {
     this.#routes = routes
     this.#storage = storage
     this.network = switchable(routes)
     this.options = {
+      user: null,
       ...options,
       storage: memory(storage),
       fetch: (url, init = {}) => {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { convertToModelMessages, streamText, type UIMessage, type UIMessageChunk } from "ai"
 import { MockLanguageModelV3 } from "ai/test"
-import { ChatList, type GenerateRun, SharedChatTransport } from "../../src/adapters/ai-sdk.ts"
+import { ChatList, type GenerateRun } from "../../src/adapters/ai-sdk.ts"
 import { setTimes } from "../times.ts"
 import { type Site, withSite } from "./attempts.ts"
 import { Device, handlerOf } from "./devices.ts"
@@ -181,7 +181,7 @@ describe("the end of an answer", { concurrency: 2, timeout }, () => {
         { type: `${type}-start`, id: type, providerMetadata },
         { type: `${type}-delta`, id: type, delta: type },
       ])
-      const { chats } = site.add(() => streamOf(), { context: "page" })
+      const { chats } = site.add(() => streamOf())
       let prompt: UIMessage[] = []
       const ask = async (messages: UIMessage[]) => {
         const response = await chats.answer({ id: site.id, messages }, (_, given) => {
@@ -246,14 +246,8 @@ describe("a server that is away", { timeout }, () => {
     const tab = new Device(send, { id: "c" })
     t.after(() => tab.close())
     let listed: Error | undefined
-    t.after(new ChatList({ fetch: send }).follow(({ error }) => (listed = error)))
+    t.after(new ChatList({ user: null, fetch: send }).follow(({ error }) => (listed = error)))
     await until("the errors", () => tab.state.error && listed)
     for (const error of [tab.state.error, listed]) assert.equal(error!.message, "The server has responded with 502.")
-
-    const request = { chatId: "c", messages: [message("q")], messageId: undefined, abortSignal: undefined }
-    const transport = new SharedChatTransport({ fetch: () => Promise.resolve(page(413)) })
-    await assert.rejects(transport.sendMessages({ ...request, trigger: "submit-message" }), {
-      message: "The server has responded with 413.",
-    })
   })
 })

@@ -15,7 +15,6 @@ import {
   createChats,
   type Runs,
   SharedChat,
-  type SharedChatTransport,
 } from "../../src/adapters/ai-sdk.ts"
 import { MainstemPubSub } from "../../src/adapters/mastra.ts"
 import { createResumableStreamContext } from "../../src/adapters/resumable-stream.ts"
@@ -53,7 +52,7 @@ const components = [
   "guides/chats.md: Run a tool in the browser",
   "guides/chats.md: What happens after a failure",
   "guides/ai.md: Show a stream in the browser",
-  "older-interfaces.md: With useChat",
+  "guides/resumable.md: useChat with the chat handler",
 ]
 
 type Run = <T>(given: Record<string, unknown>) => Promise<T>
@@ -308,9 +307,9 @@ describe("the examples of the manual", () => {
         request.headers.set("User", user)
         return handler(request)
       }
-    const laptop = new SharedChat({ id, fetch: routesFor(user) })
-    const phone = new SharedChat({ id, fetch: routesFor(user) })
-    const other = new SharedChat({ id, fetch: routesFor(unique()) })
+    const laptop = new SharedChat({ user: null, id, fetch: routesFor(user) })
+    const phone = new SharedChat({ user: null, id, fetch: routesFor(user) })
+    const other = new SharedChat({ user: null, id, fetch: routesFor(unique()) })
     for (const chat of [laptop, phone, other]) t.after(chat.subscribe(() => {}))
     assert.equal(await laptop.send({ text: "Hi" }), true)
     await until("the token", () => [laptop, phone].every(({ state }) => summary(state.messages).join() === "Hi,Hello"))
@@ -356,7 +355,7 @@ describe("the examples of the manual", () => {
   example("guides/chats.md: Store a pin or a vote", async (run) => {
     const [id, { chats }] = [unique(), openServer()]
     await chats.addMessages(id, [message("a")])
-    const chat = new SharedChat({ id, fetch: routesOf(chats, () => assert.fail()) })
+    const chat = new SharedChat({ user: null, id, fetch: routesOf(chats, () => assert.fail()) })
     const stored: unknown[] = []
     const setMetadata: typeof chat.setMetadata = async (...args) => {
       const isStored = await chat.setMetadata(...args)
@@ -391,28 +390,6 @@ describe("the examples of the manual", () => {
     assert.deepEqual(await historyOf(chats, id), ["one", "Hello world"])
   })
 
-  example("javascript-chats.md: `SharedChatTransport`", async (run, t) => {
-    const [id, agent, sent, { chats, idle }] = [
-      unique(),
-      new Agent(),
-      [] as string[][],
-      openServer({ context: "store" }),
-    ]
-    const [routes, toNodes] = [routesOf(chats, agent.generate), fetch]
-    t.mock.method(globalThis, "fetch", (url: string, init: RequestInit) => {
-      if (url !== "/api/chat") return toNodes(url, init)
-      sent.push(summary((JSON.parse(init.body as string) as { messages: UIMessage[] }).messages))
-      return routes(url, init)
-    })
-    const page = agent.open(id, (await run<{ transport: SharedChatTransport }>({})).transport)
-    for (const text of ["one", "two"]) await page.sendMessage({ text }).then(idle)
-    await page.regenerate().then(idle)
-    await page.sendMessage({ text: "edit", messageId: page.messages[2]!.id }).then(idle)
-    assert.deepEqual(sent, [["one"], ["two"], ["two"], ["edit"]])
-    assert.deepEqual(agent.questions, ["one", "edit"])
-    assert.deepEqual(await historyOf(chats, id), ["one", "re one", "edit", "re edit"])
-  })
-
   example("javascript-chats.md: `chats.branches`", async (run) => {
     const [id, agent, { chats, idle }] = [unique(), new Agent(), openServer()]
     const page = agent.open(id, routesOf(chats, agent.generate))
@@ -430,7 +407,7 @@ describe("the examples of the manual", () => {
 
   example("javascript-chats.md: Runs that continue", async (run) => {
     const [id, mainstem] = [unique(), connect()]
-    const chats = createChats(mainstem, { history: true, prefix: `users/${id}/chats/` })
+    const chats = createChats(mainstem, { prefix: `users/${id}/chats/` })
     const { POST, runs } = await run<{ POST: Handlers[string]; runs: Runs }>({
       mainstem,
       user: id,
@@ -447,16 +424,20 @@ describe("the examples of the manual", () => {
   example("guides/sessions.md: Claude Agent SDK", testClaudeExample)
   example("guides/sessions.md: OpenAI Agents SDK", testOpenAIExample)
 
-  example("older-interfaces.md: Resume and stop an answer", async (run) => {
-    const [id, model] = [unique(), languageModel(pausing())]
-    const [routes, url] = [fetchOf(await run({ model })), `/api/chat/${id}/stream`]
-    for (const body of ["", "null", '{"messages":[]}', '{"id":"c"}', '{"id":"..","messages":[]}', "[".repeat(9999)]) {
-      assert.equal((await routes("/api/chat", { method: "POST", body })).status, 400, body)
-    }
-    assert.equal((await routes("/api/chat", { method: "POST", body: " ".repeat(2 ** 24 + 1) })).status, 413)
-    const body = question(id, "Hi")
-    body.messages[0]!.parts.push({ type: "file", mediaType: "image/png", url: "http://127.0.0.1:1/of-bob" })
-    const asked = await routes("/api/chat", { method: "POST", body: JSON.stringify(body) })
+  example("guides/resumable.md: Your route in JavaScript", async (run) => {
+    const [id, model, saved] = [unique(), languageModel(pausing()), [] as unknown[]]
+    const handlers = await run<Handlers>({
+      model,
+      userOf: (request: Request) => request.headers.get("User"),
+      addQuestion: () => question(id, "Hi"),
+      addMessage: (...args: unknown[]) => saved.push(args),
+    })
+    const url = `/api/chat/${id}/stream`
+    const routes = (url: string, init: RequestInit, user = "ada") =>
+      fetchOf(handlers)(url, { ...init, headers: { User: user } })
+    for (const method of ["POST", "GET", "DELETE"]) assert.equal((await routes(url, { method }, "")).status, 401)
+    const asked = await routes("/api/chat", { method: "POST" })
+    assert.equal((await routes(url, { method: "GET" }, "bob")).status, 204)
     let resumed = new Response()
     await until("the answer", async () => (resumed = await routes(url, { method: "GET" })).body !== null)
     const events = resumed.body!.pipeThrough(new TextDecoderStream()).getReader()
@@ -465,7 +446,7 @@ describe("the examples of the manual", () => {
     while (!(await events.read()).done);
     assert.match(await asked.text(), /"Hello".*"type":"abort"/s)
     await until("the end of the model", () => model.doStreamCalls[0]!.abortSignal!.aborted)
-    assert.match(JSON.stringify(model.doStreamCalls[0]!.prompt), /its source is not permitted/)
+    assert.match(JSON.stringify(await until("the stored answer", () => saved[0])), /"ada".*"Hello"/)
   })
 
   example("guides/ai.md: HTTP/2 and broken responses", async (run) => {

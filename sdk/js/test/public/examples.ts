@@ -10,7 +10,7 @@ export const root = join(import.meta.dirname, "../..")
 export const references = ["javascript.md", "javascript-chats.md"]
 export const pages = [
   ...references,
-  "older-interfaces.md",
+  "guides/resumable.md",
   "guides/chats.md",
   "guides/ai.md",
   "guides/attachments.md",

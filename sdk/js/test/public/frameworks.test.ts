@@ -172,7 +172,7 @@ describe("adapters", () => {
   it("all nodes killed: the user who asks gets every token", { timeout }, async (t) => {
     setTimes({ storeWaitMs: 50 })
     const askers = subjects
-      .filter(({ framework, prefix }) => prefix === "plain/" && !/direct|Workflow/.test(framework))
+      .filter(({ framework, prefix }) => prefix === "plain/" && !/Workflow/.test(framework))
       .map((subject) => {
         const { model, ...rest } = counter(t.signal)
         return { ...rest, reader: read(subject.connect().ask(unique(), model)) }

@@ -29,7 +29,7 @@ import { MockLanguageModelV3 } from "ai/test"
 import { AssistantStream, DataStreamDecoder } from "assistant-stream"
 import * as assistant from "assistant-stream/resumable"
 import * as original from "resumable-stream/generic"
-import { type ChatRequest, type Chats, createChats, directFetch, type Generate } from "../../src/adapters/ai-sdk.ts"
+import { type ChatRequest, type Chats, createChats, type Answer } from "../../src/adapters/ai-sdk.ts"
 import { createResumableStreamStore } from "../../src/adapters/assistant-ui.ts"
 import { MainstemPubSub } from "../../src/adapters/mastra.ts"
 import { createResumableStreamContext } from "../../src/adapters/resumable-stream.ts"
@@ -44,6 +44,8 @@ process.env.WORKFLOW_FRAMED_STREAM_MAX_RECONNECTS = "2"
 /** Returns tokens until it is complete or the signal is aborted. */
 export type Model = (signal: AbortSignal) => AsyncIterable<string>
 
+type Generate = (abortSignal: AbortSignal) => Answer
+
 export interface Application {
   /** Starts an answer and returns its tokens, as the tab that has asked receives them. */
   ask(id: string, model: Model): AsyncIterable<string>
@@ -56,7 +58,6 @@ export interface Settings {
   leaseSeconds: number
   prefix?: string
   storedOnly?: boolean
-  history?: boolean
   onError?: (error: unknown) => void
   /** Receives each chunk that the tab gets, and each call of a callback of the application. */
   observe?: (who: "page" | "application", what: unknown) => void
@@ -98,12 +99,14 @@ const abort = (id: string, reason?: string) => Promise.resolve(controllerOf(id).
 
 // The recipe of the AI SDK for resumable streams.
 const chatsAlone = {
-  async answer(id: string, generate: Generate) {
-    const stream = (await generate(controllerOf(id).signal)) as ReadableStream<UIMessageChunk>
-    return createUIMessageStreamResponse({
-      stream,
-      consumeSseStream: async (sse) => void (await redisContext.createNewResumableStream(id, () => sse.stream)),
-    })
+  answer({ id }: ChatRequest, generate: Generate) {
+    const stream = generate(controllerOf(id).signal) as ReadableStream<UIMessageChunk>
+    return Promise.resolve(
+      createUIMessageStreamResponse({
+        stream,
+        consumeSseStream: async (sse) => void (await redisContext.createNewResumableStream(id, () => sse.stream)),
+      }),
+    )
   },
   resume: async (id: string) =>
     new Response((await redisContext.resumeExistingStream(id))!.pipeThrough(new TextEncoderStream())),
@@ -125,9 +128,11 @@ export function languageModel(model: Model): MockLanguageModelV3 {
   })
 }
 
-function aiSdk(mainstem: Mainstem | undefined, settings: Settings, direct = false): Application {
+function aiSdk(mainstem: Mainstem | undefined, settings: Settings): Application {
   const { observe } = settings
-  const chats: typeof chatsAlone | Chats = mainstem ? createChats(mainstem, { ...settings, direct }) : chatsAlone
+  const chats: typeof chatsAlone | Chats = mainstem
+    ? createChats(mainstem, { prefix: "chats/", ...settings })
+    : chatsAlone
   function generate(model: Model, abortSignal: AbortSignal) {
     const onAbort = () => observe?.("application", "onAbort")
     const onError = () => observe?.("application", "onError")
@@ -137,8 +142,7 @@ function aiSdk(mainstem: Mainstem | undefined, settings: Settings, direct = fals
         observe?.("application", { isAborted, status: outcome.status, parts: responseMessage.parts }),
     })
   }
-  const transport = (handler: () => Promise<Response>) =>
-    new DefaultChatTransport({ fetch: direct && mainstem ? directFetch(mainstem, handler) : handler })
+  const transport = (handler: () => Promise<Response>) => new DefaultChatTransport({ fetch: handler })
   async function* tokens(chunks: Promise<ReadableStream<UIMessageChunk> | null>) {
     for await (const chunk of valuesOf((await chunks)!)) {
       observe?.("page", chunk.type === "abort" ? chunk.type : chunk)
@@ -149,9 +153,11 @@ function aiSdk(mainstem: Mainstem | undefined, settings: Settings, direct = fals
   return {
     ask(chatId, model) {
       const start: Generate = (abortSignal) => generate(model, abortSignal)
-      const body: ChatRequest = { id: chatId, messages: [{ id: "q", role: "user", parts: [] }] }
-      const post = () =>
-        mainstem && settings.history ? (chats as Chats).answer(body, start) : chats.answer(chatId, start)
+      const body: ChatRequest = {
+        id: chatId,
+        messages: [{ id: "q", role: "user", parts: [{ type: "text", text: "Hi" }] }],
+      }
+      const post = () => chats.answer(body, start)
       const request = { chatId, messages: [], messageId: undefined, abortSignal: undefined }
       return tokens(transport(post).sendMessages({ ...request, trigger: "submit-message" }))
     },
@@ -351,7 +357,6 @@ function noModel(): never {
 
 export const frameworks = {
   "AI SDK": aiSdk,
-  "AI SDK, direct": (mainstem, settings) => aiSdk(mainstem, settings, true),
   "TanStack AI": tanstackAi,
   "resumable-stream": resumableStream,
   "assistant-ui": assistantUi,

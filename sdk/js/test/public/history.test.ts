@@ -33,8 +33,9 @@ function onlyForLog(send: typeof fetch): typeof fetch {
 function setUp({ prefix, latencyMs } = environments.plain, send = slowFetch(latencyMs)) {
   const id = unique()
   const work: Promise<unknown>[] = []
-  const options = { history: true, prefix, leaseSeconds: 60, onError: assert.ifError }
+  const options = { prefix, leaseSeconds: 60, onError: assert.ifError }
   const chats = createChats(connect({ fetch: send }), {
+    prefix: "chats/",
     ...options,
     waitUntil: (done) => work.push(done),
   })
@@ -144,7 +145,7 @@ describe("history", { concurrency: true, timeout }, () => {
     const [nodes, gate] = [gatedFetch(), deferred()]
     const { id, chats, other, idle } = setUp(environments.plain, nodes.fetch)
     const response = await chats.answer(question(id, "q1"), (signal) => streamOf(...say("cut"), aborted(signal)))
-    await other.stop(id, { answer: response.headers.get("Mainstem-Answer") })
+    await other.stop(id, { answerId: response.headers.get("Mainstem-Answer") })
     const name = await other.start(question(id, "q2"), () => streamOf(gate.promise, ...say("a2")))
     nodes.open()
     await idle()
@@ -281,7 +282,7 @@ describe("history", { concurrency: true, timeout }, () => {
 
   it("reports a user message that the history of a deleted chat with a fork cannot take", async () => {
     const [id, mainstem, errors] = [unique(), connect(), [] as unknown[]]
-    const chats = createChats(mainstem, { history: true, leaseSeconds: 60, onError: (error) => errors.push(error) })
+    const chats = createChats(mainstem, { prefix: "chats/", leaseSeconds: 60, onError: (error) => errors.push(error) })
     await mainstem.create(`chats/${id}/log`)
     await mainstem.create(unique(), { headers: { "Stream-Forked-From": `/v1/stream/chats/${id}/log` } })
     await chats.delete(id)
@@ -375,6 +376,6 @@ describe("history", { concurrency: true, timeout }, () => {
         chats.answer(body as never, () => assert.fail()),
         InvalidRequestError,
       )
-    await assert.rejects(createChats(connect()).history(id), /Set the option history/)
+    await assert.rejects(createChats(connect(), { prefix: "chats/" }).history(id), /Set the option history/)
   })
 })

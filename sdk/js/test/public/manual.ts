@@ -11,12 +11,12 @@ import type * as aiSdk from "@mainstem/sdk/ai-sdk"
 import type * as ai from "ai"
 declare global {
   const mainstem: sdk.Mainstem, reader: sdk.Reader, chats: aiSdk.Chats, body: aiSdk.ChatRequest
-  const request: Request, generate: aiSdk.GenerateAnswer, hasCredit: (user: string) => Promise<boolean>
+  const request: Request, generate: aiSdk.GenerateRun, hasCredit: (user: string) => Promise<boolean>
   const userOf: (request: Request) => Promise<string | undefined>
   const chat: ReturnType<typeof import("@mainstem/sdk/react").useSharedChat<ai.UIMessage>>
   const createChats: typeof aiSdk.createChats, path: typeof sdk.path
   const model: ai.LanguageModel, messages: ai.UIMessage[], signal: AbortSignal
-  const id: string, messageId: string, streamName: string, url: string, user: string, privateKey: string
+  const id: string, prefix: string, messageId: string, streamName: string, url: string, user: string, privateKey: string
   const show: (value: unknown) => void, after: (work: Promise<unknown>) => void
   const callModel: (options: { signal: AbortSignal }) => Promise<ReadableStream<string>>
   const pay: (input: unknown, options: { idempotencyKey: string }) => Promise<string>
@@ -29,8 +29,8 @@ declare global {
 // The further names that a snippet of a reference can use.
 const snippetContext = `
 import { createToken, InvalidRequestError, Mainstem, MainstemError, Reader, RetryAfterError, type Writer } from "@mainstem/sdk"
-import { ChatList, createChatHandler, createRuns, directFetch } from "@mainstem/sdk/ai-sdk"
-import type { FollowOptions, GenerateRun, ModelRun, Runs, SharedChatTransport } from "@mainstem/sdk/ai-sdk"
+import { ChatList, createChatHandler, createRuns } from "@mainstem/sdk/ai-sdk"
+import type { GenerateRun, ModelRun, Runs } from "@mainstem/sdk/ai-sdk"
 import { createResumableStreamStore, type MainstemStreamStore } from "@mainstem/sdk/assistant-ui"
 import { ClaudeSessionStore } from "@mainstem/sdk/claude-agent-sdk"
 import { MainstemPubSub } from "@mainstem/sdk/mastra"
@@ -44,7 +44,6 @@ import { convertToModelMessages, DefaultChatTransport, experimental_createSteeri
 declare const writer: Writer, fetchToken: () => Promise<string>, redisPubSub: import("@mastra/core/events").PubSub
 declare const context: ResumableStreamContext, makeStream: MakeStream, store: MainstemStreamStore
 declare const run: ModelRun, runs: Runs, tools: { search: Tool }, list: ReturnType<typeof useChatList>
-declare const transport: SharedChatTransport, setMessages: FollowOptions["setMessages"], onToolCall: FollowOptions["onToolCall"]
 declare const files: FileList, approvalId: string, toolCallId: string`
 
 const application = `
@@ -52,6 +51,8 @@ export declare const model: import("ai").LanguageModel
 export declare const handler: import("@mainstem/sdk/ai-sdk").ChatHandler
 export declare const hasCredit: (user: string) => Promise<boolean>
 export declare const takeCredit: (user: string, creditId: string) => Promise<boolean>
+export declare const addMessage: (user: string, id: string, message: import("ai").UIMessage) => Promise<void>
+export declare function addQuestion(user: string, request: Request): Promise<{ id: string; messages: import("ai").UIMessage[] }>
 export declare function userOf(request: Request): Promise<string | undefined>`
 
 /** Returns the program. */

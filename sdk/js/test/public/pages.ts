@@ -19,9 +19,7 @@ import {
   type Chats,
   type ChatsOptions,
   createChats,
-  type GenerateAnswer,
-  SharedChatTransport,
-  type SharedState,
+  type GenerateRun,
 } from "../../src/adapters/ai-sdk.ts"
 import type { ConnectionOptions } from "../../src/index.ts"
 import { connect } from "./cluster.ts"
@@ -74,19 +72,19 @@ export function openPage(init: ChatInit<UIMessage>, Chat = AbstractChat): Page {
   return new (class extends Chat<UIMessage> {})({ ...init, state })
 }
 
-/** Returns a server with a history, with its errors and its work in the background. */
-export function openServer(options: ChatsOptions = {}, connection: Partial<ConnectionOptions> = {}) {
+/** Returns a server with its errors and its work in the background. */
+export function openServer(options: Partial<ChatsOptions> = {}, connection: Partial<ConnectionOptions> = {}) {
   const [errors, work] = [[] as unknown[], [] as Promise<unknown>[]]
   const background = {
     onError: (error: unknown) => errors.push(error),
     waitUntil: (done: Promise<unknown>) => work.push(done),
   }
-  const chats = createChats(connect(connection), { history: true, leaseSeconds: 60, ...background, ...options })
+  const chats = createChats(connect(connection), { prefix: "chats/", leaseSeconds: 60, ...background, ...options })
   return { chats, errors, idle: () => Promise.all(work) }
 }
 
 /** Returns the routes of an application as a `fetch`. */
-export function routesOf(chats: Chats, generate: GenerateAnswer): typeof fetch {
+export function routesOf(chats: Chats, generate: GenerateRun): typeof fetch {
   return (url, init) => {
     if (init?.method === "POST") return chats.answer(JSON.parse(init.body as string) as ChatRequest, generate)
     const request = new Request(new URL(url as string, "http://localhost"), init)
@@ -105,7 +103,7 @@ export class Agent {
   /** The answer to "slow" waits here after its first word. */
   gate: Promise<void> = new Promise(() => {})
 
-  readonly generate: GenerateAnswer = async (abortSignal, messages, { steer }) => {
+  readonly generate: GenerateRun = async (abortSignal, messages, { steer }) => {
     const inputSchema = jsonSchema({ type: "object" })
     const execute = (_: unknown, { toolCallId }: { toolCallId: string }) => {
       this.calls.push(toolCallId)
@@ -145,19 +143,6 @@ export class Agent {
       },
     })
     return page
-  }
-
-  /** Opens a tab that follows its chat. */
-  follow(id: string, fetch: typeof globalThis.fetch) {
-    const transport = new SharedChatTransport({ fetch })
-    const page = this.open(id, transport)
-    const device = { page, transport, state: undefined as SharedState | undefined, close: () => {} }
-    device.close = transport.follow({
-      id,
-      setMessages: (update) => (page.messages = update(page.messages)),
-      onChange: (state) => (device.state = state),
-    })
-    return device
   }
 
   async *#parts(prompt: { role: string; content: unknown }[], signal: AbortSignal) {

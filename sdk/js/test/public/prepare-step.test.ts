@@ -29,15 +29,10 @@ const typed = () => ({
 interface Setup {
   output?: () => unknown
   stream?: unknown
-  direct?: boolean
 }
 
 /** Runs an answer of five steps, alone or with a hand-over in its second and third one. `make` runs in each attempt. */
-async function answer(
-  site: Site | undefined,
-  make: () => Prepare,
-  { output = typed, stream = streamText, direct = false }: Setup,
-) {
+async function answer(site: Site | undefined, make: () => Prepare, { output = typed, stream = streamText }: Setup) {
   const [ledger, prompts] = [[] as string[], [] as unknown[]]
   const left: Promise<void>[] = []
   // What the folder has before the last step ends.
@@ -81,11 +76,11 @@ async function answer(
     return { ledger, prompts }
   }
   const generate: GenerateRun = async (_, __, run) => loop(await run.prepare({ tools, prepareStep: make() }))
-  const id = await site.ask(site.add(generate, { direct }))
+  const id = await site.ask(site.add(generate))
   for (const i of [0, 1]) {
     await until("the hand-over", async () => left.length > i || !(await site.leases()).length)
     await left[i]
-    await site.start(generate, { direct })
+    await site.start(generate)
   }
   const { outcomes } = await site.ended()
   return { ledger, prompts, id, stored, outcomes, errors: site.servers.flatMap(({ errors }) => errors.map(String)) }
@@ -163,15 +158,6 @@ describe("prepareStep after a hand-over", { concurrency: 4, timeout }, () => {
         return { providerOptions: { x: { context: JSON.stringify(runtimeContext) } } }
       }
       const { stored } = await compare(site, () => prepareStep)
-      assert.deepEqual([stored.includes('"c4"'), stored.includes("secret")], [true, false])
-    }),
-  )
-
-  it(
-    "stores no instructions in a stream that the tabs read directly",
-    withSite(async (site) => {
-      const prepareStep: Prepare = ({ stepNumber }) => (stepNumber === 1 ? { instructions: "secret" } : {})
-      const { stored } = await compare(site, () => prepareStep, { direct: true })
       assert.deepEqual([stored.includes('"c4"'), stored.includes("secret")], [true, false])
     }),
   )

@@ -2,26 +2,14 @@
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { DefaultChatTransport, type UIMessage, type UIMessageChunk } from "ai"
-import { directFetch, type GenerateRun, SharedChatTransport } from "../../src/adapters/ai-sdk.ts"
+import { type GenerateRun } from "../../src/adapters/ai-sdk.ts"
 import { setTimes } from "../times.ts"
 import { type Site, withSite, Worker } from "./attempts.ts"
-import { importRelease } from "./cluster.ts"
 import { Device, recording } from "./devices.ts"
 import { answer, openPage, plain, say, summary } from "./pages.ts"
 import { aborted, deferred, range, streamOf, timeout, until } from "./support.ts"
 
 const whole = ["q", "step 1 output-available step 2 output-available done"]
-
-function follow(site: Site, Transport = SharedChatTransport) {
-  const transport = new Transport({ fetch: site.fetch })
-  const page = openPage({ id: site.id, transport })
-  let isLoaded = false
-  const close = transport.follow({
-    id: site.id,
-    setMessages: (update) => ((isLoaded = true), (page.messages = update(page.messages))),
-  })
-  return { page, close, loaded: until("the chat", () => isLoaded) }
-}
 
 const shows = (page: { messages: UIMessage[] }, ...want: string[]) =>
   until(want.join(), () => summary(page.messages).join() === want.join()).catch(() =>
@@ -160,29 +148,26 @@ describe("a tab with a run that continues", { concurrency: 4, timeout }, () => {
         const worker = new Worker()
         const [first, gate, last] = [site.add(worker.generate), worker.at("text 2"), worker.at("text 3")]
         const second = await site.start(worker.generate)
-        const { page, close, loaded } = follow(site)
         const other = new Device(second.routes.fetch, { id: site.id })
         try {
-          await loaded
-          const sent = page.sendMessage({ text: "q" })
+          await site.ask(first)
           await gate.reached
           await other.shows("q", "step 1 output-available step ")
           const resumed = openPage({
             id: site.id,
-            messages: page.messages.slice(0, 1),
+            messages: other.state.messages.slice(0, 1),
             transport: new DefaultChatTransport({ fetch: second.routes.fetch }),
           })
           const read = resumed.resumeStream()
           await shows(resumed, "q", "step 1 output-available step ")
           await (ending === "crash" ? site.crash(first) : first.runs.handOver({ graceSeconds: 0 }))
-          for (const tab of [page, resumed]) await shows(tab, "q", "step 1 output-available step 2 output-available do")
+          await shows(resumed, "q", "step 1 output-available step 2 output-available do")
           last.open()
-          await Promise.all([sent, read, other.rests(...whole)])
+          await Promise.all([read, other.rests(...whole)])
           const { messages } = await site.ended()
-          for (const tab of [page, resumed, other.state])
+          for (const tab of [resumed, other.state])
             assert.deepEqual(plain([tab.messages, tab.error ?? null]), plain([messages, null]))
         } finally {
-          close()
           other.close()
         }
       }),
@@ -190,27 +175,24 @@ describe("a tab with a run that continues", { concurrency: 4, timeout }, () => {
   }
 
   it(
-    "gets an error in a plain useChat that has asked, and goes on with the option direct",
+    "gets an error in a plain useChat that has asked",
     withSite(async (site) => {
-      for (const direct of [false, true]) {
-        const worker = new Worker()
-        const [first, gate] = [site.add(worker.generate, { direct }), worker.at("text 2")]
-        const page = openPage({
-          id: site.id,
-          transport: new DefaultChatTransport({ fetch: directFetch(site.mainstem, first.routes.fetch) }),
-        })
-        const sent = page.sendMessage({ text: "q" })
-        await gate.reached
-        await shows(page, "q", "step 1 output-available step ")
-        await first.runs.handOver({ graceSeconds: 0 })
-        const second = await site.start(worker.generate)
-        await sent
-        const { messages } = await site.ended()
-        if (direct) assert.deepEqual(plain([page.messages, page.status]), plain([messages, "ready"]))
-        else assert.match(page.error!.message, /continues on another server/)
-        await second.runs.handOver()
-        await site.chats.delete(site.id)
-      }
+      const worker = new Worker()
+      const [first, gate] = [site.add(worker.generate), worker.at("text 2")]
+      const page = openPage({
+        id: site.id,
+        transport: new DefaultChatTransport({ fetch: first.routes.fetch }),
+      })
+      const sent = page.sendMessage({ text: "q" })
+      await gate.reached
+      await shows(page, "q", "step 1 output-available step ")
+      await first.runs.handOver({ graceSeconds: 0 })
+      const second = await site.start(worker.generate)
+      await sent
+      await site.ended()
+      assert.match(page.error!.message, /continues on another server/)
+      await second.runs.handOver()
+      await site.chats.delete(site.id)
     }),
   )
 
@@ -238,26 +220,6 @@ describe("a tab with a run that continues", { concurrency: 4, timeout }, () => {
           [summary(page.messages), page.status, (await site.ended()).texts],
           [["q", "new"], "ready", ["q", "new"]],
         )
-      } finally {
-        close()
-      }
-    }),
-  )
-
-  it(
-    "ends with the history in a tab of 0.2.0",
-    withSite(async (site) => {
-      const worker = new Worker()
-      const [first, gate] = [site.add(worker.generate), worker.at("text 2")]
-      const { page, close, loaded } = follow(site, (await importRelease("76d0d314")).SharedChatTransport)
-      try {
-        await loaded
-        const sent = page.sendMessage({ text: "q" })
-        await gate.reached
-        await site.start(worker.generate)
-        await first.runs.handOver({ graceSeconds: 0 })
-        await sent
-        await shows(page, ...whole)
       } finally {
         close()
       }

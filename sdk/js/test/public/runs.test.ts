@@ -887,7 +887,7 @@ describe("the limits of runs", { concurrency: 4, timeout }, () => {
         streams: ["runs/**"],
         scopes: scopes.filter((scope) => scope !== missing),
       })
-      const runs = createRuns(createChats(connect({ token }), { history: true }), answer("a"), {
+      const runs = createRuns(createChats(connect({ token }), { prefix: "chats/" }), answer("a"), {
         folder: `runs/${unique()}/`,
       })
       const error = await runs.start().catch((error: unknown) => error)
@@ -906,7 +906,6 @@ describe("the limits of runs", { concurrency: 4, timeout }, () => {
       })
       const errors: unknown[] = []
       const chats = createChats(connect({ token }), {
-        history: true,
         prefix: site.prefix,
         onError: (error) => errors.push(error),
       })
@@ -933,7 +932,7 @@ describe("the limits of runs", { concurrency: 4, timeout }, () => {
       const errors: unknown[] = []
       const create = (options: object) => {
         const chats = createChats(connect({ token }), {
-          history: true,
+          prefix: "chats/",
           onError: (error) => errors.push(error),
           ...options,
         })
@@ -954,12 +953,16 @@ describe("the limits of runs", { concurrency: 4, timeout }, () => {
       const create =
         (options: object, history = true) =>
         () =>
-          createRuns(createChats(site.mainstem, { history }), answer("a"), { folder: "r/", ...options })
+          createRuns(createChats(site.mainstem, { prefix: "chats/", history }), answer("a"), {
+            folder: "r/",
+            ...options,
+          })
       assert.throws(create({ folder: "r" }), /folder/)
       assert.throws(create({ maxAttempts: 0 }), /maxAttempts/)
       assert.throws(create({ deadlineSeconds: 5 }), /deadlineSeconds/)
       assert.throws(
-        () => createRuns(createChats(site.mainstem, { history: true, ttlSeconds: 60 }), answer("a"), { folder: "r/" }),
+        () =>
+          createRuns(createChats(site.mainstem, { prefix: "chats/", ttlSeconds: 60 }), answer("a"), { folder: "r/" }),
         /ttlSeconds/,
       )
       assert.throws(create({}, false), /history/)

@@ -50,7 +50,7 @@ export function application({ url, privateKey }: Settings) {
   return async (request: Request, _?: unknown, context?: Context): Promise<Response> => {
     const [, action, name = "", text] = new URL(request.url).pathname.split("/")
     const waitUntil = (work: Promise<unknown>) => context?.waitUntil?.(work)
-    const chats = createChats(mainstem, { history: true, leaseSeconds: 60, waitUntil })
+    const chats = createChats(mainstem, { prefix: "chats/", leaseSeconds: 60, waitUntil })
     const messages = [{ id: "q", role: "user" as const, parts: [] }]
     if (action === "basics") return Response.json(await basics(name))
     if (action === "append") return Response.json((await mainstem.append(name, text, { create: true })) ?? null)

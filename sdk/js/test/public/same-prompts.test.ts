@@ -15,7 +15,7 @@ const seeds = Number(process.env.SOAK_SEEDS ?? 0)
 
 // Each lease, grace and limit of a request outlasts the test, so only the fault can end an attempt.
 const longSeconds = (2 * timeout) / 1000
-const options = { context: "store", leaseSeconds: longSeconds } as const
+const options = { leaseSeconds: longSeconds } as const
 const limits = ["contactMs", "silenceMs", "liveSilenceMs", "outageMs", "patienceMs"] as const
 
 const scripts: [ProviderName, Script][] = [

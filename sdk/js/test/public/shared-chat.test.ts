@@ -5,7 +5,6 @@ import { describe, it, type TestContext } from "node:test"
 import { type FileUIPart, UI_MESSAGE_STREAM_HEADERS, type UIMessageChunk } from "ai"
 import {
   type ChatsOptions,
-  directFetch,
   type GenerateRun,
   type HandleOptions,
   SharedChat,
@@ -625,15 +624,6 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     assert.deepEqual([reports[1]!.size, data], [51, [1]])
   })
 
-  it("reads its answer from the application if the response only names the stream", async (t) => {
-    const page = setUp(t, { chats: { direct: true } }).open()
-    const errors = new Set<unknown>()
-    t.after(page.chat.subscribe(({ error }) => errors.add(error)))
-    await page.chat.send({ text: "slow" })
-    await page.shows("slow", "re ")
-    assert.deepEqual([...errors], [undefined])
-  })
-
   it("takes status 204 with the body that Chromium gives it", async (t) => {
     const page = setUp(t).open()
     await page.chat.send({ text: "one" })
@@ -704,7 +694,7 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
 
   it("finishes an action without a subscriber, and shows wrong calls as errors", async (t) => {
     const { id, routes, stored, idle } = setUp(t)
-    const chat = new SharedChat({ id, fetch: routes })
+    const chat = new SharedChat({ user: null, id, fetch: routes })
     assert.equal(await chat.send({ text: "one" }), true)
     await idle()
     assert.deepEqual(await stored(), ["one", "re one"])
@@ -718,7 +708,7 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     ]
     for (const call of calls) assert.deepEqual([await call(), chat.state.error?.name], [false, "InvalidRequestError"])
     assert.deepEqual(plain(chat.state.failed), [])
-    assert.throws(() => new SharedChat({ id: "" }), InvalidRequestError)
+    assert.throws(() => new SharedChat({ user: null, id: "" }), InvalidRequestError)
     assert.throws(() => new SharedChat({ id, user: {} as never }), InvalidRequestError)
   })
 })
@@ -742,9 +732,6 @@ it("SharedChat receives only the reference of a file that the model generates", 
   }
   for (const { received } of records) assert.ok(!received.includes(chunk.url.slice(0, 100)))
 
-  const direct = handlerOf(openServer({ direct: true }).chats, () => assert.fail())
-  for (const resume of [routes, directFetch(connect(), direct)]) {
-    const events = await (await resume(`/api/chat/${id}/stream`)).text()
-    assert.match(events, new RegExp(`"url":"/api/chat/${id}/stream\\?mainstem-file=[\\da-f]{64}"`))
-  }
+  const events = await (await routes(`/api/chat/${id}/stream`)).text()
+  assert.match(events, new RegExp(`"url":"/api/chat/${id}/stream\\?mainstem-file=[\\da-f]{64}"`))
 })

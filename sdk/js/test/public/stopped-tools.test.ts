@@ -10,7 +10,7 @@ import { Provider } from "./providers.ts"
 import { ScriptedAgent } from "./scripts.ts"
 import { aborted, deferred, timeout, until } from "./support.ts"
 
-const options = { context: "store" } as const
+const options = {} as const
 const call = { type: "tool-input-available", toolCallId: "c", toolName: "pay", input: {} } as const
 const result = { type: "tool-output-available", toolCallId: "c", output: "receipt" } as const
 
@@ -80,7 +80,7 @@ describe("a tool that goes on after a stop", { concurrency: 4, timeout }, () => 
       const { chats } = site.add(agent.generate, options)
       const send: typeof fetch = (url, init) =>
         chats.handle(new Request(new URL(url as string, "http://localhost"), init), agent.generate)
-      const tab = new SharedChat({ id: site.id, fetch: send })
+      const tab = new SharedChat({ user: null, id: site.id, fetch: send })
       const close = tab.subscribe(() => {})
       await tab.send({ text: "pay" })
       await agent.started
@@ -200,7 +200,7 @@ describe("a steering message that comes too late for its step", { timeout }, () 
       const { texts, waiting } = await site.ended()
       assert.deepEqual([texts, summary(waiting!)], [["q", "approval-requested"], ["hurry"]])
 
-      const tab = new SharedChat({ id: site.id, fetch: site.fetch })
+      const tab = new SharedChat({ user: null, id: site.id, fetch: site.fetch })
       const close = tab.subscribe(() => {})
       const part = await until("the approval", () => tab.state.messages[1]?.parts.find((part) => "approval" in part))
       await tab.approve((part as { approval: { id: string } }).approval.id, true).finally(close)

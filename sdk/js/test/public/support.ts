@@ -114,7 +114,7 @@ export const timeout = 240_000
 export const tokenPause = 300
 
 /** The times for a test whose store hangs. Its models, users and stops go on without it, and no new client gives up. */
-export const hangingStore = { logWaitMs: 50, storeWaitMs: 50, closeMs: 50, contactMs: timeout }
+export const hangingStore = { storeWaitMs: 50, closeMs: 50, contactMs: timeout }
 
 /** The times for a test whose model ignores its stop. */
 export const deafModel = { cancelMs: 50 }

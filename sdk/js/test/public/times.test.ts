@@ -5,7 +5,6 @@ import { defaults } from "../times.ts"
 // Most tests run with other times, so they would not notice a new default.
 it("the package keeps the times that applications notice", () => {
   const waits = {
-    logWaitMs: 1000,
     storeWaitMs: 1000,
     closeMs: 250,
     cancelMs: 5000,

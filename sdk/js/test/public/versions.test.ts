@@ -43,12 +43,12 @@ function modelOf(version: number, gate: () => Promise<void>) {
   return { specificationVersion: `v${version - 3}`, provider: "test", modelId: "test", supportedUrls: {}, doStream }
 }
 
-async function setUp(version: number, context?: "page" | "store") {
+async function setUp(version: number) {
   if (!loaded.has(version)) loaded.set(version, load(version))
-  const { ai, createChats, Mainstem, SharedChat, SharedChatTransport } = await loaded.get(version)!
+  const { ai, createChats, Mainstem, SharedChat } = await loaded.get(version)!
   const [id, calls, work] = [unique(), [] as string[], [] as Promise<unknown>[]]
   const options = { prefix: `${id}/`, leaseSeconds: 60, onError: assert.ifError, waitUntil: work.push.bind(work) }
-  const chats = createChats(new Mainstem({ url: urls, token: apiKey }), { history: true, context, ...options })
+  const chats = createChats(new Mainstem({ url: urls, token: apiKey }), options)
   const model = { gate: deferred() }
   const tool = (name: string) => ({
     inputSchema: ai.jsonSchema({ type: "object" }),
@@ -67,22 +67,19 @@ async function setUp(version: number, context?: "page" | "store") {
   const open = (messages: framework.UIMessage[] = []) =>
     openPage({ id, messages, transport: new ai.DefaultChatTransport({ fetch: routes }) }, ai.AbstractChat)
   const history = async () => plain((await chats.history(id)).messages)
-  const transport = new SharedChatTransport({ fetch: routes })
-  const chat = new SharedChat({ id, fetch: routes })
-  return { id, chats, calls, model, open, history, transport, chat, idle: () => Promise.all(work) }
+  const chat = new SharedChat({ user: null, id, fetch: routes })
+  return { id, chats, calls, model, open, history, chat, idle: () => Promise.all(work) }
 }
 
 describe("earlier versions of the AI SDK", { concurrency: true, timeout }, () => {
-  for (const context of ["page", "store"] as const) {
-    it(`version 6 answers a user message that passes over an approval, with the context of the ${context}`, async () => {
-      const { calls, model, open, idle } = await setUp(6, context)
-      model.gate.resolve()
-      const page = open()
-      for (const text of ["pay", "look"]) await page.sendMessage({ text }).then(idle)
-      const want = ["pay", "approval-requested", "look", "output-available ab"]
-      assert.deepEqual([page.error, summary(page.messages), calls], [undefined, want, ["look"]])
-    })
-  }
+  it(`version 6 answers a user message that passes over an approval`, async () => {
+    const { calls, model, open, idle } = await setUp(6)
+    model.gate.resolve()
+    const page = open()
+    for (const text of ["pay", "look"]) await page.sendMessage({ text }).then(idle)
+    const want = ["pay", "approval-requested", "look", "output-available ab"]
+    assert.deepEqual([page.error, summary(page.messages), calls], [undefined, want, ["look"]])
+  })
 
   for (const version of [5, 6]) {
     it(`version ${version} builds the answers of SharedChat`, async (t) => {
@@ -99,9 +96,9 @@ describe("earlier versions of the AI SDK", { concurrency: true, timeout }, () =>
     })
 
     it(`version ${version} asks, resumes, follows, approves and regenerates`, async (t) => {
-      const { id, chats, calls, model, open, history, transport, idle } = await setUp(version)
+      const { id, chats, calls, model, open, history, chat, idle } = await setUp(version)
       let followed: framework.UIMessage[] = []
-      t.after(transport.follow({ id, setMessages: (update) => (followed = update(followed)) }))
+      t.after(chat.subscribe(({ messages }) => (followed = messages)))
       const page = open()
       const tool = version === 5 ? "look" : "pay" // Version 5 has no approvals.
       let sent = page.sendMessage({ text: tool })

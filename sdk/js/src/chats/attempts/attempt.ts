@@ -91,7 +91,6 @@ export class LeasedAttempt implements Attempt {
     const hidden = new HiddenNotes(run.chat, run.turn.id, this.taken?.kept.notes.values())
     this.#hidden = hidden
     this.#steps = new Steps(run.delivery, this.taken?.kept ?? nothingKept, {
-      isDirect: !!run.chat.options.direct,
       hide: (job) => hidden.hide(job),
       isLeaving: () => !!this.#handOver,
       leave: () => this.#leave(),

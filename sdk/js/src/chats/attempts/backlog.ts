@@ -1,5 +1,5 @@
 // The runs of the folder that have no server, and the order in which this server takes them. Only a listing costs
-// time for each run. Nodes up to 0.3.0 also send the events of held streams.
+// time for each run.
 import { report } from "../../adapters/shared.ts"
 import type { FolderChange, StreamEntry } from "../../reader.ts"
 import { sleep } from "../../streams.ts"

@@ -2,7 +2,6 @@
 // and their record has only an ID. They reach the store first, so a crash leaves no record without them.
 import { report, ttlOf } from "../../adapters/shared.ts"
 import { GoneError, ignore, NotFoundError, PermissionError } from "../../errors.ts"
-import { lacks } from "../../extensions.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { path } from "../../names.ts"
 import { noRules } from "../../reader.ts"
@@ -15,8 +14,7 @@ import { fileLabel } from "../store/files.ts"
 type Fields = NonNullable<StepNote["job"]>
 
 const daySeconds = 86_400
-// The clients whose nodes have been asked for the extension, and those that have got the warning.
-const checked = new WeakSet<Mainstem>()
+// The clients whose refusal has been reported.
 const warned = new WeakSet<Mainstem>()
 
 export class HiddenNotes {
@@ -35,10 +33,10 @@ export class HiddenNotes {
 
   /** Stores these fields, and returns those for their record. With `null`, each release goes on without a field. */
   async hide(job: Fields): Promise<Fields> {
-    if (this.#isRefused) return job
     const { mainstem, options } = this.#chat
     const id = crypto.randomUUID()
     const empty = Object.fromEntries(Object.keys(job).map((field) => [field, null]))
+    if (this.#isRefused) return empty
     // With the label, the list of chats omits the stream.
     const labels = { [fileLabel]: "application/json" }
     const create = { ttlSeconds: ttlOf(options).ttlSeconds ?? daySeconds, labels, headers: noRules }
@@ -46,14 +44,13 @@ export class HiddenNotes {
       this.#isUsed = true
       this.#appended = mainstem.append(this.#name, { id, job }, { create })
       await this.#appended
-      await this.#checkNodes()
       return { ...empty, hidden: id }
     } catch (cause) {
-      // A server with the credential of a user can hide nothing from this user.
+      // A server with the credential of a user can hide nothing from this user, so it stores nothing.
       this.#isRefused = cause instanceof PermissionError
-      if (this.#isRefused) this.#warn("Give this server an API key, or add its subject to auth.jwt.backend_subjects.")
+      if (this.#isRefused) this.#reportRefusal(cause)
       else report(new Error(`A later attempt would lack a note of ${this.#name}.`, { cause }), options)
-      return this.#isRefused ? job : empty
+      return empty
     }
   }
 
@@ -77,21 +74,12 @@ export class HiddenNotes {
     if (this.#isUsed) await this.#chat.mainstem.delete(this.#name).catch(noop)
   }
 
-  async #checkNodes(): Promise<void> {
-    const { mainstem } = this.#chat
-    if (checked.has(mainstem)) return
-    checked.add(mainstem)
-    try {
-      if (await lacks(mainstem["connection"], "backend-streams", this.#name)) this.#warn("Upgrade the nodes.")
-    } catch {
-      checked.delete(mainstem) // The note is stored, and the next one probes again.
-    }
-  }
-
-  #warn(remedy: string): void {
+  #reportRefusal(cause: unknown): void {
     const { mainstem, options } = this.#chat
     if (warned.has(mainstem)) return
     warned.add(mainstem)
-    report(new Error(`The nodes let each reader of a chat's folder read the notes of its steps. ${remedy}`), options)
+    const text = "This token cannot store notes that only backends read, so a later attempt lacks those of its steps."
+    const remedy = "Give this server an API key, or add its subject to auth.jwt.backend_subjects."
+    report(new Error(`${text} ${remedy}`, { cause }), options)
   }
 }

@@ -55,7 +55,7 @@ export class Leases {
       : undefined
   }
 
-  /** Follows the streams that are closed or paused. Nodes up to 0.3.0 ignore the filter. */
+  /** Follows the streams that are closed or paused. */
   changes(signal: AbortSignal): AsyncGenerator<FolderChange[], void> {
     return this.mainstem.folderChanges(this.folder, { shallow: true, signal }, "&closed_or_label=paused")
   }

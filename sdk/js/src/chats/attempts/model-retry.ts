@@ -15,8 +15,7 @@
 // attempt, plus `P`. If `S` would exceed the limit of the application, the run fails with the error of the model. It
 // also fails if `P` exceeds an hour, or half the TTL of its stream or its log.
 //
-// A server of 0.3.0 continues a paused run with the cause `lost`, and counts the pause as a crash. The next attempt
-// sets the lease of the run's stream to the deadline again.
+// The next attempt sets the lease of the run's stream to the deadline again.
 import { gateway, type LanguageModel, type UIMessageChunk } from "ai"
 import { noop, readableOf, valuesOf } from "../../streams.ts"
 import type { Puller } from "../../writer.ts"

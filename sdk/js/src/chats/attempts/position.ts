@@ -21,7 +21,7 @@ interface Carried<T extends ToolSet> {
 // The notes count for the user's quota. So an attempt stores only this many characters of instructions, and of new
 // messages other than summaries.
 // A summary of up to 256 KiB does not count, if it replaces at least twice as much. Instances of classes are never
-// stored, and neither is anything with the option `direct`.
+// stored.
 const instructionsMax = 4096
 const addedMax = 16_384
 
@@ -60,7 +60,7 @@ export class Position<T extends ToolSet> {
 
   /**
    * Returns a model whose tokens and metadata reach the store with the calls of its response. Without `stopWhen`, it
-   * returns none: a program of 0.3.0 can choose its model outside the `prepareStep` of this package.
+   * returns none: a program can choose its model outside the `prepareStep` of this package.
    */
   async modelOf(step: StepOptions<T>, model: LanguageModel): Promise<LanguageModel | undefined> {
     if (!this.#own.stopWhen || typeof model === "string") return undefined

@@ -1,7 +1,7 @@
-// Finds the mistakes of an application that would silently leave an answer without attempts, or share its chats.
+// Finds the mistakes of an application that would silently leave an answer without attempts.
 import type { BackgroundOptions } from "../../adapters/options.ts"
 import { report } from "../../adapters/shared.ts"
-import { InvalidRequestError } from "../../errors.ts"
+import { isBelow } from "../../names.ts"
 import type { Generate } from "../run/model-call.ts"
 
 const protectedKey = /* @__PURE__ */ Symbol.for("mainstem.isProtected")
@@ -25,21 +25,11 @@ export function reportingWrapper(generate: Generate, options: BackgroundOptions)
   }
 }
 
-/** Runs of 0.3.0 reveal their attempts only to their own copy of the package, and do not report a call. */
-export function reportingOldRuns(generate: Generate, options: BackgroundOptions): Generate {
-  if (typeof generate !== "function" || !("handOver" in generate) || "handle" in generate) return generate
-  const remedy = "Install only one version of @mainstem/sdk, and pass the result of createRuns itself."
-  return (...args) => {
-    report(new Error(`The chats do not know this result of createRuns, ${consequence} ${remedy}`), options)
-    return (generate as Generate)(...args)
-  }
-}
-
-/** The prefix of the runs' own chats covers all users, so it is no default. Without a slash, one user reaches others. */
-export function checkPrefix(prefix: unknown): string {
-  if (typeof prefix === "string" && prefix.endsWith("/")) return prefix
-  throw new InvalidRequestError(
-    "runs.handle needs the option prefix, with a slash at its end. Pass the folder of the user's chats, such as " +
-      "path`users/${user}/chats/`.",
+/** Throws for chats outside the prefix of the runs, because no server would continue their answers. */
+export function checkCovered(prefix: string, ofRuns: string): void {
+  if (isBelow(prefix, ofRuns)) return
+  throw new RangeError(
+    `The chats in ${prefix} are outside ${ofRuns}, ${consequence} Give the chats of createRuns a prefix that ` +
+      'covers all users, such as "users/".',
   )
 }

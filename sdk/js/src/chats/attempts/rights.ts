@@ -45,8 +45,6 @@ async function check({ leases, options }: Settings): Promise<void> {
   let streams = folder
   try {
     await leases.check()
-    // Without a prefix, the requests can have their own ones.
-    if (options.prefix === undefined) return
     streams = options.prefix
     await mainstem.info(new Chat(mainstem, options.prefix, crypto.randomUUID(), options).logName)
   } catch (error) {

@@ -6,14 +6,14 @@ import type { Mainstem } from "../../mainstem.ts"
 import { childOf, noop, within } from "../../streams.ts"
 import { times } from "../../times.ts"
 import { WebhookError } from "../../webhooks.ts"
-import { type ChatsOptions, handleSilenceSeconds } from "../format/options.ts"
+import type { ChatsOptions } from "../format/options.ts"
 import { interruptedOf } from "../format/progress.ts"
 import type { Job } from "../format/records.ts"
 import type { ChatRequest } from "../format/request.ts"
 import { cutAt } from "../routes/responses.ts"
 import type { Attempt, FirstAttempts } from "../run/attempt-interface.ts"
-import { createRun } from "../run/create.ts"
 import type { Generate } from "../run/model-call.ts"
+import { Run } from "../run/run.ts"
 import { LeasedAttempt, type Origin } from "./attempt.ts"
 import { Backlog, concurrentTakeovers, type Take } from "./backlog.ts"
 import { type LeaseId, leaseSecondsMax } from "./leases.ts"
@@ -24,12 +24,13 @@ import { takeOver, type Takeover } from "./takeover.ts"
 
 export interface RunsControls {
   /**
-   * Makes this server continue the runs of other servers, until `handOver`. After a crash, it does so when
+   * Makes this server continue the runs of other servers below the `prefix` of its chats, until `handOver`.
+   * After a crash, it does so when
    * [`leaseSeconds`](javascript.md#leaseseconds-of-an-adapter) have passed. Call it once, when your server
    * starts.
    *
-   * It first checks the token, and throws if a right for `folder` is missing or TLS fails. If the chats have a `prefix`,
-   * it also throws if the token cannot read there.
+   * It first checks the token, and throws if a right for `folder` is missing or TLS fails. It also
+   * throws if the token cannot read below the `prefix` of the chats.
    *
    * An outage of the nodes does not make it throw. It reports the outage to `onError`, and keeps trying. A
    * mistyped host looks like an outage, so watch this error after a change of `url`.
@@ -215,26 +216,17 @@ export class Runner implements RunsControls, FirstAttempts {
   }
 
   #continue(taken: Takeover, seat: Seat): void {
-    const { lease, next, job, runId } = taken
-    const { options, onAttempt, modelRetrySeconds } = this.#settings
-    const { context = "page", overlap = "replace" } = job.waits ?? {}
-    const request = requestOf(job, taken.chat.id)
-    // The hook names its runs, and asks through `handle`.
-    const silenceSeconds = options.silenceSeconds ?? (request.mainstem?.answerId === runId ? handleSilenceSeconds : 0)
-    const chat = taken.chat.with({
-      context: request.mainstem ? "store" : job.waits ? context : options.context,
-      silenceSeconds,
-    })
-    const settings = { overlap, storedOnly: !!(options.storedOnly || options.direct), respondsEarly: true }
+    const { chat, lease, next, job, runId } = taken
+    const { options, onAttempt } = this.#settings
+    const request = requestOf(job, chat.id)
+    const settings = { overlap: job.waits?.overlap ?? "replace", storedOnly: !!options.storedOnly, respondsEarly: true }
     seat.hold(lease, next)
-    const { run, ended } = this.#add({ taken, seat }, (attempt) => createRun(chat, request, { ...settings, attempt }))
+    const { run, ended } = this.#add({ taken, seat }, (attempt) => new Run(chat, request, { ...settings, attempt }))
     inBackground(ended, options)
     run.start(this.#generate).catch(noop) // The run has reported its error.
     if (!next.cause) return
-    // A program without the option does not know this cause.
-    const cause = next.cause === "retry" && !modelRetrySeconds ? "handover" : next.cause
     const interrupted = interruptedOf(taken.kept)
-    const info = { chat: chat.name, answerId: runId, attempt: lease.id.number, cause, interrupted }
+    const info = { chat: chat.name, answerId: runId, attempt: lease.id.number, cause: next.cause, interrupted }
     new Promise((resolve) => resolve(onAttempt?.(info))).catch((error: unknown) => report(error, options))
   }
 }

@@ -2,9 +2,8 @@
 import { InvalidRequestError } from "../../errors.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { escapeName } from "../../names.ts"
-import type { ChatsOptions } from "../format/options.ts"
+import { type ChatsOptions, defaults } from "../format/options.ts"
 import type { InterruptedCall } from "../format/progress.ts"
-import type { AttemptCause } from "../format/records.ts"
 import { Leases, leaseSecondsMax } from "./leases.ts"
 
 /** The options of `createRuns`. */
@@ -46,7 +45,7 @@ export interface RunsOptions {
    *   result as you like. Choose the model of a step in the `prepareStep` that you pass to `run.prepare`.
    * - Your function throws the error.
    *
-   * @defaultValue `0`.
+   * @defaultValue `300`.
    */
   modelRetrySeconds?: number | undefined
   /**
@@ -73,20 +72,10 @@ export interface AttemptInfo {
   answerId: string
   /** The number of the attempt that begins. */
   attempt: number
-  /**
-   * `"lost"` after a crash, and `"handover"` after `handOver`. After a pause it is `"retry"`, or
-   * `"handover"` on a server without `modelRetrySeconds`. With this option, `createRuns` adds `"retry"` to the
-   * type of the argument.
-   */
-  cause: "lost" | "handover"
+  /** `"lost"` after a crash, `"handover"` after `handOver`, and `"retry"` after a pause. */
+  cause: "lost" | "handover" | "retry"
   /** The [tool calls that were running](chat-behaviour.md#interrupted-tools) when the last attempt ended. */
   interrupted: InterruptedCall[]
-}
-
-/** The options with a retry of the model. `AttemptInfo` cannot gain a cause, because programs list them all. */
-export interface RetryOptions extends Omit<RunsOptions, "onAttempt"> {
-  modelRetrySeconds: number | undefined
-  onAttempt?: (attempt: Omit<AttemptInfo, "cause"> & { cause: AttemptCause }) => void
 }
 
 /** The options after their check, with their defaults. */
@@ -97,12 +86,12 @@ export interface Settings {
   deadline: number
   modelRetrySeconds: number
   maxRuns: number
-  onAttempt: RetryOptions["onAttempt"]
+  onAttempt: RunsOptions["onAttempt"]
 }
 
 export function settingsOf(mainstem: Mainstem, options: ChatsOptions, own: RunsOptions): Settings {
   const { folder, maxAttempts = 10, deadlineSeconds: deadline = 600 } = own ?? {}
-  const { modelRetrySeconds = 0, maxRuns = Infinity, onAttempt } = (own ?? {}) as RetryOptions
+  const { modelRetrySeconds = defaults.modelRetrySeconds, maxRuns = Infinity, onAttempt } = own ?? {}
   const { leaseSeconds = 10 } = options
   const demand = (isMet: unknown, text: string) => {
     if (!isMet) throw new InvalidRequestError(text)

@@ -38,8 +38,6 @@ export function approvedCalls(message: UIMessage | undefined): Call[] {
 }
 
 interface Owner {
-  /** The tabs read the stream of the run from the nodes, so no route can hide a field. */
-  isDirect: boolean
   /** Stores fields of a note where only backends can read them, and returns the fields that take their place. */
   hide: (job: NonNullable<StepNote["job"]>) => Promise<StepNote["job"]>
   /** Reports whether a hand-over has begun. */
@@ -196,10 +194,7 @@ export class Steps {
   async note(note: StepNote & { number: number }, secrets: NoteField[] = []): Promise<void> {
     const { recording } = this.#delivery
     let { job } = note
-    if (this.#owner.isDirect) {
-      // Empty settings reveal nothing, and spare the next attempt a call of prepareStep.
-      job = { settings: job?.settings && (job.settings === "{}" ? job.settings : null) }
-    } else if (secrets.length) {
+    if (secrets.length) {
       if (recording.hasEnded) return
       const fields = Object.fromEntries(secrets.map((field) => [field, job![field]]))
       job = { ...job, ...(await recording.waitFor(this.#owner.hide(fields))) }

@@ -105,7 +105,7 @@ function fenced(cause?: Error): Error {
 }
 
 // Returns the fields of the job from which a later attempt rebuilds the request.
-function requestOf({ chat, turn: { request, continues, storesFiles }, overlap }: RunParts) {
+function requestOf({ turn: { request, continues, storesFiles }, overlap }: RunParts) {
   const { messages, trigger, messageId, seen, mainstem } = request
   const body = { ...request, messages: undefined, message: undefined }
   const last = {
@@ -116,6 +116,6 @@ function requestOf({ chat, turn: { request, continues, storesFiles }, overlap }:
     context: mainstem && ("store" as const),
   }
   const mayWait = overlap !== "replace" || hasApproval(request)
-  const waits = mayWait ? { overlap, context: chat.options.context ?? "page", request: last } : undefined
+  const waits = mayWait ? { overlap, context: "store", request: last } : undefined
   return { history: true, format, body, continues, files: storesFiles || undefined, waits }
 }

@@ -2,8 +2,9 @@
 //
 // For a closed stream `KEY.N`, a server takes these steps:
 //
-// 1. Read this stream, and the stream of the run. If the run's stream is closed or missing, add its end to the log, and
-//    go to step 6. Also go there if the run's stream has another `key`, or an attempt above `N`.
+// 1. Read this stream. Leave it alone if its chat is outside the prefix of this server, because another application
+//    shares the folder. Read the stream of the run. If it is closed or missing, add its end to the log, and go to
+//    step 6. Also go there if it has another `key`, or an attempt above `N`.
 // 2. Wait until this server has room for the run. Then create `KEY.N+1` with `If-None-Match: *`. Only one server
 //    succeeds, and the others go to step 6.
 // 3. If the log has the run neither as running nor as waiting, close the run's stream with the will and the reason
@@ -22,6 +23,7 @@ import type { UIMessageChunk } from "ai"
 import { lacksRoom, report, unlessRefused } from "../../adapters/shared.ts"
 import { ClosedError, ConflictError, errorOf, GoneError, ignore, isBlocked, NotFoundError } from "../../errors.ts"
 import { labelHeaders } from "../../labels.ts"
+import { isBelow } from "../../names.ts"
 import { noRules } from "../../reader.ts"
 import { leaseHeaders, type Writer } from "../../writer.ts"
 import { firstRecordsOf } from "../format/progress.ts"
@@ -67,6 +69,7 @@ export async function takeOver(
   if (!last) return undefined
   const runId = last.run.answerId!
   const chat = chatOf(settings, last.run)
+  if (chat && !isBelow(chat.folder, options.prefix)) return undefined
   const { state, job } = chat ? await find(chat, runId, closed) : { state: "missing" }
   if (state === "foreign" || (state === "open" && !last.isClosed)) return undefined
   if (state === "closed") await saveEnd(chat!)

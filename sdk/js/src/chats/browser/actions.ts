@@ -50,7 +50,7 @@ export function isStored(change: Ask, answerId: string, stored: Stored): boolean
   return answer?.role === "assistant" && answer.id === answerId
 }
 
-// Another tab can have been first. A server of version 0.3.0 shows the old outcome until the new run has ended.
+// Another tab can have been first.
 function isContinued(messageId: string, stored: Stored): boolean {
   const { messages, answerId } = stored
   if (answerId && messages.at(-1)?.id === messageId) return true

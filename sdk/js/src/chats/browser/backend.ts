@@ -1,9 +1,10 @@
 // The requests of a tab to its application. docs/chat-routes.md has the routes.
 import type { FileUIPart, UIMessageChunk } from "ai"
-import { toBase64, toBase64Url } from "../../base64.ts"
+import { toBase64Url } from "../../base64.ts"
 import { InvalidRequestError } from "../../errors.ts"
 import { uploadMs } from "../../retries.ts"
-import { childOf, noop, readableOf, sleep, valuesOf } from "../../streams.ts"
+import { eventsOf } from "../../sse.ts"
+import { childOf, readableOf, sleep, valuesOf } from "../../streams.ts"
 import { backoffMs, times } from "../../times.ts"
 import { bytesOf, fileParameter, hashOf, partOf } from "../format/file-parts.ts"
 import { Expander } from "../format/known.ts"
@@ -17,7 +18,7 @@ export type Send = (query: Record<string, string>, init?: RequestInit) => Promis
 /** The error for a response without success. */
 export interface StatusError extends Error {
   status: number
-  /** The header `Mainstem-Reason`. The refusals of an application, of a proxy and of version 0.3.0 have none. */
+  /** The header `Mainstem-Reason`. The refusals of an application and of a proxy have none. */
   reason?: string | undefined
   /** The body of the response, unless it is a web page. */
   text: string
@@ -39,7 +40,7 @@ export function newId(): string {
   return toBase64Url(crypto.getRandomValues(new Uint8Array(16)))
 }
 
-export function withQuery(url: string, query: Record<string, string>): string {
+function withQuery(url: string, query: Record<string, string>): string {
   const text = `${new URLSearchParams(query)}`
   return text ? `${url}${url.includes("?") ? "&" : "?"}${text}` : url
 }
@@ -56,7 +57,7 @@ export function routeOf(url: string, options: Options): Send {
 }
 
 /** Lets requests throw if they do not succeed, or if the network falls silent. */
-export function checked(send: Send): Send {
+function checked(send: Send): Send {
   return async (query, init = {}) => {
     const end = childOf(init.signal)
     const body = init.body instanceof Blob ? ({ length: init.body.size } as string) : init.body
@@ -80,12 +81,12 @@ export function checked(send: Send): Send {
 }
 
 /** Returns the body of a response without success. It is empty for a web page, such as that of a proxy. */
-export async function textOfRefusal(response: Response): Promise<string> {
+async function textOfRefusal(response: Response): Promise<string> {
   const text = await response.text()
   return /^\s*<|<\/(html|body)>/i.test(text) ? "" : text
 }
 
-export function statusText(status: number): string {
+function statusText(status: number): string {
   return `The server has responded with ${status}.`
 }
 
@@ -134,23 +135,17 @@ export async function repeat<T>(
 
 /**
  * Stores a file, or the data URL of a part, and returns the part that refers to it. Other parts stay as they are. A
- * repetition stores nothing again. A backend without the route for files gets a data URL.
+ * repetition stores nothing again.
  */
 export async function uploadFile(file: Blob | FileUIPart, send: Send, signal?: AbortSignal): Promise<FileUIPart> {
   const part = "url" in file ? file : partOf(file)
   const body = "url" in file ? bytesOf(file.url) : file
   if (!body) return part
-  try {
-    const response = await send(
-      { [fileParameter]: "" },
-      { method: "PUT", headers: { "Content-Type": part.mediaType }, body, signal },
-    )
-    return { ...part, url: ((await response.json()) as { url: string }).url }
-  } catch (error) {
-    if (![404, 405, 501].includes((error as { status?: number }).status ?? 0)) throw error
-    if ("url" in file) return file
-    return { ...part, url: `data:${part.mediaType};base64,${toBase64(new Uint8Array(await file.arrayBuffer()))}` }
-  }
+  const response = await send(
+    { [fileParameter]: "" },
+    { method: "PUT", headers: { "Content-Type": part.mediaType }, body, signal },
+  )
+  return { ...part, url: ((await response.json()) as { url: string }).url }
 }
 
 /** Loads a file with the headers of the tab, which an element such as `img` cannot send. */
@@ -200,7 +195,7 @@ export async function* recordsOfRun(
     try {
       if (first) onError(undefined)
       for await (const record of first ?? ask(count)) {
-        // The JavaScript package sends this event where the Python package has a status.
+        // A failure of the store after the start of a response is an event.
         const { mainstemReason: reason, errorText: text } = (record ?? {}) as Partial<Record<string, string>>
         if (reason === "UNAVAILABLE") throw Object.assign(new Error(text), { reason, text })
         const mainstem = (record as { mainstem?: string } | null)?.mainstem
@@ -224,7 +219,7 @@ export async function* recordsOfRun(
       if (!first || !answer || last?.type === "finish" || last?.type === "abort" || last?.type === "error") return
     } catch (error) {
       if (signal.aborted) return
-      if (isMissingAnswer(error)) {
+      if (reasonOf(error) === "ANSWER_NOT_FOUND") {
         yield { type: "error", errorText: (error as StatusError).text }
         return
       }
@@ -240,24 +235,19 @@ function isPlaceholder(record: UIMessageChunk): boolean {
   return record?.type === "message-metadata" && record.messageMetadata === null
 }
 
-/** Returns the records of a response with SSE. The server writes each as one line of data. */
+/** Returns the records of a response with SSE. */
 export async function* recordsOf(response: Response, signal: AbortSignal): AsyncGenerator<UIMessageChunk, void> {
-  const decoder = new TextDecoder()
-  let incomplete = ""
-  for await (const bytes of valuesOf(response.body!, signal)) {
-    const lines = decoder.decode(bytes, { stream: true }).split("\n")
-    lines[0] = incomplete + lines[0]
-    incomplete = lines.pop()!
-    for (const line of lines) {
-      if (line === "data: [DONE]") return
-      if (line.startsWith("data: ")) yield JSON.parse(line.slice("data: ".length)) as UIMessageChunk
+  for await (const events of eventsOf(response, signal)) {
+    for (const { data } of events) {
+      if (data === "[DONE]") return
+      yield JSON.parse(data) as UIMessageChunk
     }
   }
   throw new TypeError("The response has ended early.")
 }
 
 /** A network can lose a connection without an error. `onEnd` is called when the body needs its request no longer. */
-export function withSilenceLimit(response: Response, onEnd: () => void = noop): Response {
+function withSilenceLimit(response: Response, onEnd: () => void): Response {
   const { body } = response
   // In Chromium, status 204 has a body too. No response can be built with it, and it fails after the end of its
   // request. Node.js then also refuses to read a response without a body.
@@ -296,13 +286,6 @@ function isPermanent(error: unknown): boolean {
   const reason = reasonOf(error)
   if (reason) return !temporaryReasons.includes(reason)
   return (status < 500 && status !== 408 && status !== 429) || !!name?.startsWith("AI_")
-}
-
-// The JavaScript package ends the events with an error instead. Python's of 0.3.0 has only this text.
-function isMissingAnswer(error: unknown): boolean {
-  const { status, text } = error as Partial<StatusError>
-  const reason = reasonOf(error)
-  return reason ? reason === "ANSWER_NOT_FOUND" : status === 404 && !!text?.startsWith("The answer has expired")
 }
 
 // The error of an application's `fetch` can have a field `reason` with another meaning.

@@ -2,7 +2,7 @@
 import type { ListedChat } from "../format/views.ts"
 import { change, Outage, routeOf, type Send, urlOf } from "./backend.ts"
 import { Poller } from "./polling.ts"
-import { abandon, setUser } from "./tab.ts"
+import { abandon, setUser, userOf } from "./tab.ts"
 
 /** The options of `useChatList` and `ChatList`. */
 export interface ChatListOptions {
@@ -13,11 +13,10 @@ export interface ChatListOptions {
    */
   api?: string | undefined
   /**
-   * The ID of the signed-in [user](#user). If it changes, the hook starts with an empty list.
-   *
-   * @defaultValue none.
+   * The ID of the signed-in [user](#user). If it changes, the hook starts with an empty list. Pass `null`
+   * only if your application has no login.
    */
-  user?: string | undefined
+  user: string | null
   /**
    * The number of chats at first, and the number that each `loadMore` adds.
    *
@@ -80,12 +79,12 @@ export class ChatList {
   #pages = 1
   #state: ChatListState = { chats: undefined, hasMore: false, error: undefined }
 
-  constructor(options: ChatListOptions = {}) {
-    // The function of a released program can rely on an object of the class Headers.
+  constructor(options: ChatListOptions) {
+    this.#user = userOf(options)
+    // The function of the application gets an object of the class Headers.
     const send: typeof fetch = (url, init) =>
       (options.fetch ?? fetch)(url, { ...init, headers: new Headers(init?.headers) })
     this.#api = options.api
-    this.#user = options.user
     this.#send = routeOf(urlOf(options), { ...options, fetch: send })
     this.#poller = new Poller({
       // One request covers all pages that are shown, so a chat that moves is neither missing nor doubled.

@@ -1,5 +1,4 @@
-// Keeps the stored messages and the running answer of one chat up to date. `SharedChat` and `SharedChatTransport` both
-// show what it has.
+// Keeps the stored messages and the running answer of one chat up to date.
 import type { UIMessage, UIMessageChunk } from "ai"
 import { childOf, noop, sleep } from "../../streams.ts"
 import { times } from "../../times.ts"
@@ -85,11 +84,6 @@ export class Follower {
     return this.#last?.error
   }
 
-  /** The last response has come from a backend of version 0.2.0. */
-  get isOutdated(): boolean {
-    return this.#poller.isOutdated
-  }
-
   setNeed(need: Need): void {
     this.#poller.setNeed(need)
   }
@@ -112,15 +106,12 @@ export class Follower {
     this.#owner.onChange(false)
   }
 
-  /** Adds the messages before the first one, and returns them. */
-  async loadOlder(): Promise<UIMessage[]> {
+  /** Adds the messages before the first one. */
+  async loadOlder(): Promise<void> {
     const before = this.stored?.before
-    if (!before) return []
+    if (!before) return
     const response = (await (await this.#send({ before, changes: "1" })).json()) as PageResponse
-    if (this.stored?.before !== before) return []
-    const count = this.stored.messages.length
-    this.stored = withOlder(this.stored, response)
-    return this.stored.messages.slice(0, this.stored.messages.length - count)
+    if (this.stored?.before === before) this.stored = withOlder(this.stored, response)
   }
 
   /** Reads an answer from the response to its request, which has each token before the store does. */
@@ -140,12 +131,6 @@ export class Follower {
   continuedBy(id: string): UIMessage | undefined {
     const last = this.stored?.answerId === id ? this.stored.messages.at(-1) : undefined
     return last?.role === "assistant" ? last : undefined
-  }
-
-  /** Takes note of an answer that its owner has read to the end. */
-  skip(id: string): void {
-    if (this.#running?.id === id) this.#running.end.abort()
-    this.#expect({ id, end: new AbortController(), ended: Promise.resolve() })
   }
 
   #expect(answer: LiveAnswer): LiveAnswer {
@@ -171,13 +156,13 @@ export class Follower {
     this.error = undefined
     const { answerId, messages, outcomes } = stored
     if (this.#running && (this.#running.id !== answerId || this.#running.end.signal.aborted)) {
-      // With a server of version 0.4.0, only the events have the text of an error.
+      // The events of a failed answer are read to their end, which has the error.
       if (outcomes[messages.at(-1)?.id ?? ""] !== "failed") this.#running.end.abort()
       this.#running = undefined
     }
     if (hasChanged && answerId) this.#adopt(answerId)
     if (hasChanged) this.#owner.onChange(false)
-    // The owner can have paused the requests, because it reads this answer itself.
+    // The owner can have paused the requests.
     if (answerId && !this.#running && !this.#poller.signal.aborted) {
       this.#setRunning(this.#read(answerId, this.continuedBy(answerId)))
     }
@@ -204,9 +189,7 @@ export class Follower {
     const answer: LiveAnswer = { id, end: childOf(this.#poller.signal), ended: Promise.resolve() }
     const { signal } = answer.end
     const cancelBody = () => void response?.body?.cancel().catch(noop)
-    // With the option `direct`, the response only names the stream of the answer.
-    const hasEvents = response?.headers.get("Content-Type")?.startsWith("text/event-stream")
-    const first = hasEvents ? recordsOf(response!, signal) : undefined
+    const first = response && recordsOf(response, signal)
     const records = recordsOfRun(this.#send, id, { signal, onError: this.setError }, first)
     answer.ended = this.#build(answer, records, continued)
       .catch((error: unknown) => {

@@ -17,12 +17,10 @@ export interface SharedChatOptions<M extends UIMessage = UIMessage> {
   id: string
   /**
    * The ID of the signed-in user. It keeps the messages of one user from the
-   * [next user of the same tab](chat-behaviour.md#a-change-of-user), and is not sent to the server. Omit it
+   * [next user of the same tab](chat-behaviour.md#a-change-of-user), and is not sent to the server. Pass `null`
    * only if your application has no login.
-   *
-   * @defaultValue none.
    */
-  user?: string | undefined
+  user: string | null
   /**
    * The path or URL of the route that calls `chats.handle`.
    *

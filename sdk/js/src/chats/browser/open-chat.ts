@@ -18,7 +18,7 @@ import type { NewQuestion, PendingAction, SharedChatActions, SharedChatOptions, 
 import { type Action, Outbox } from "./outbox.ts"
 import { isHidden, type Need } from "./polling.ts"
 import { isEqual, isIncomplete, nothingStored, type Stored } from "./snapshot.ts"
-import { hasOtherUser, type Owner, owners } from "./tab.ts"
+import { hasOtherUser, type Owner, owners, userOf } from "./tab.ts"
 import { asJson, BrowserTools } from "./tools.ts"
 
 type Actions<M extends UIMessage> = SharedChatActions<M>
@@ -55,10 +55,8 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
     if (typeof options?.id !== "string" || ["", ".", ".."].includes(options.id)) {
       throw new InvalidRequestError("The ID of the chat is invalid. Pass a text as id.")
     }
-    if (typeof (options.user ?? "") !== "string")
-      throw new InvalidRequestError("user is invalid. Pass the ID of the user as a text.")
     this.#latest = options
-    this.user = options.user ?? undefined
+    this.user = userOf(options)
     this.url = urlOf(options, options.id)
     this.tab = storageOf(options.storage) ?? (typeof document === "undefined" ? undefined : document)
     this.#send = routeOf(this.url, this.#options)
@@ -408,7 +406,6 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
   #answerError({ outcomes, endings }: Stored, messages: UIMessage[]): Error | undefined {
     const id = messages.at(-1)?.id ?? ""
     if (outcomes[id] !== "failed" && outcomes[id] !== "lost") return undefined
-    // A server of version 0.4.0 sends no endings.
     const text = endings[id]?.errorText ?? this.#follower.answerError?.message ?? "The answer has failed."
     if (this.#storedError?.message !== text) this.#storedError = new Error(text)
     return this.#storedError

@@ -8,7 +8,7 @@ import { noop, unlessAborted } from "../../streams.ts"
 import { times } from "../../times.ts"
 import type { ToolResult } from "../format/entries.ts"
 import { partOf } from "../format/file-parts.ts"
-import { errorTextOf, retryParameter } from "../format/refusals.ts"
+import { retryParameter } from "../format/refusals.ts"
 import { answerHeader } from "../format/request.ts"
 import { withResults } from "../format/results.ts"
 import {
@@ -69,7 +69,6 @@ const reloadText = "The tab was reloaded or closed before the server confirmed t
 const lostFilesText = "The tab was reloaded or closed before the files were stored. Attach them again."
 const deletedText = "The chat has been deleted."
 const userText = "The user has changed before the server confirmed this action. Repeat it."
-const outdatedText = "The server is too old for the code in this tab. Update its package of Mainstem."
 
 const defaultToolRounds = 20
 
@@ -162,7 +161,7 @@ export class Outbox {
     )
     if (same && same.state !== "failed") return new Promise((resolve) => same.callers.push(resolve))
     if (same) this.#remove(same, false)
-    // A server of version 0.3.0 refuses an answer that lacks parts, and so repeats no tool.
+    // The server has the parts of the answer.
     const last = role === "user" ? message : { id: messageId, role, parts: [] }
     return this.add({ type: "continue", messageId, last }, options, body)
   }
@@ -323,7 +322,7 @@ export class Outbox {
       messages: [change.type === "results" ? onlyResponses(message, change.results) : message],
       trigger: change.type === "regenerate" ? "regenerate-message" : "submit-message",
       messageId: change.type === "send" ? undefined : change.messageId,
-      // A server of version 0.3.0 would replace an answer that the tab has seen.
+      // A continuation replaces no message.
       seen: continues ? [] : saved.seen,
       mainstem: { answerId: saved.answerId, continues },
     }
@@ -349,7 +348,7 @@ export class Outbox {
     const refresh = () => unlessAborted(this.#follower.refresh(), signal).catch(noop)
     const response = await posted.catch(async (error: Error & Partial<StatusError>) => {
       if (error?.status === 409) await refresh()
-      throw !error?.reason && error?.text === errorTextOf("stale") ? new Error(outdatedText) : error
+      throw error
     })
     await refresh()
     return response
@@ -359,11 +358,6 @@ export class Outbox {
   // because that try has used the last credit. It throws if the request would do harm.
   async #hasArrived(action: Action): Promise<boolean> {
     const { saved, wasRepeated } = action
-    // Such a backend would give the model only the new message. A deploy can end soon, so the request is repeated.
-    if (this.#follower.isOutdated) {
-      void this.#follower.refresh()
-      throw Object.assign(new Error(outdatedText), { status: 503 })
-    }
     const stored = wasRepeated ? await this.#follower.peek() : this.#follower.stored
     if (saved.hadMessages && stored?.messages.length === 0) throw new Error(deletedText)
     return !!stored && !saved.isStopped && this.#isStored(action, stored)

@@ -8,8 +8,6 @@ export type Need = "never" | "visible" | "always"
 
 interface Positioned {
   position: string
-  /** The backend knows the parameters `changes` and `wait`. That of version 0.2.0 ignores them. */
-  changes?: boolean
 }
 
 interface Subject<V> {
@@ -29,7 +27,7 @@ export class Poller<V extends Positioned> {
   #endRound: AbortController | undefined
   // Ends a request that waits for a change.
   #wait: AbortController | undefined
-  #last: Positioned = { position: "" }
+  #position = ""
   // The callers of `refresh`.
   readonly #callers: (() => void)[] = []
 
@@ -40,11 +38,6 @@ export class Poller<V extends Positioned> {
   /** It is aborted as soon as the requests pause. */
   get signal(): AbortSignal {
     return this.#round
-  }
-
-  /** The last response has come from a backend of version 0.2.0. */
-  get isOutdated(): boolean {
-    return this.#last.changes === false
   }
 
   /** Begins or ends the requests. */
@@ -63,7 +56,7 @@ export class Poller<V extends Positioned> {
 
   /** Forgets the position, so that the next response is whole. */
   reset(): void {
-    this.#last = { position: "" }
+    this.#position = ""
     this.#endRound?.abort()
     this.#update()
   }
@@ -86,12 +79,10 @@ export class Poller<V extends Positioned> {
         if (!response) continue
         const view = await this.#viewOf(response)
         if (signal.aborted) return
-        // The end of an answer whose writer has died can leave the position as it is.
-        const isNews = view && (view.changes || isUrgent || view.position !== this.#last.position)
-        if (view) this.#last = { position: view.position, changes: !!view.changes }
+        if (view) this.#position = view.position
         isBehind = false
         failures = 0
-        if (!this.#subject.onResponse(isNews ? view : undefined)) return this.reset()
+        if (!this.#subject.onResponse(view)) return this.reset()
         for (const resolve of this.#callers.splice(0, callers)) resolve()
       } catch (error) {
         if (signal.aborted) return
@@ -125,13 +116,11 @@ export class Poller<V extends Positioned> {
   }
 
   #request(signal: AbortSignal, waits: boolean): Promise<Response> {
-    const { position, changes } = this.#last
-    const query = waits ? { after: position } : changes ? { after: position, wait: "0" } : { after: "" }
-    return this.#subject.request({ ...(query as Record<string, string>), changes: "1" }, signal)
+    return this.#subject.request({ after: this.#position, ...(!waits && { wait: "0" }), changes: "1" }, signal)
   }
 
   async #viewOf(response: Response): Promise<V | undefined> {
-    if (response.status === 204 && this.#last.position) return undefined
+    if (response.status === 204 && this.#position) return undefined
     const text = await response.text()
     const view = /^\s*\{/.test(text) ? (JSON.parse(text) as V) : undefined
     if (typeof view?.position !== "string") throw new Error(this.#subject.mistake)

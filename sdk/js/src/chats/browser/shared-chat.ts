@@ -9,7 +9,7 @@ import { ChatHandle } from "./chat-handle.ts"
  * ```ts
  * import { SharedChat } from "@mainstem/sdk/ai-sdk"
  *
- * const chat = new SharedChat({ id, tools: { language: () => navigator.language } })
+ * const chat = new SharedChat({ id, user, tools: { language: () => navigator.language } })
  * const unsubscribe = chat.subscribe((state) => show(state.messages))
  * await chat.send({ text: "Hi" })
  * ```

@@ -1,4 +1,5 @@
 // The chats that are in use in this tab. A chat has one owner here: two would each restore and repeat the same actions.
+import { InvalidRequestError } from "../../errors.ts"
 
 export interface Owner {
   /** The URL of the chat. */
@@ -17,6 +18,15 @@ export const owners = /* @__PURE__ */ new Set<Owner>()
 
 // The user of each tab. The chats of a browser share its cookies, whatever their storage is.
 const users = /* @__PURE__ */ new WeakMap<object, string | undefined>()
+
+/** Returns the option `user`. If it could be forgotten, the next user of a tab would send the last one's messages. */
+export function userOf(options: { user: string | null } | undefined): string | undefined {
+  const user = options?.user
+  if (user === null || typeof user === "string") return user ?? undefined
+  throw new InvalidRequestError(
+    "The option user is missing or invalid. Pass the ID of the signed-in user as a text, or null without a login.",
+  )
+}
 
 /** Records that the login of a tab is now that of `user`. */
 export function setUser(user: string | undefined, tab?: object): void {

@@ -1,7 +1,7 @@
 // Turns the events of each format into chunks of the AI SDK. The Python package does the same, so that a model gets the
 // same history from both.
 import type { UIMessageChunk } from "ai"
-import { GuessedText, Piece, pieceOf } from "./compat/guessed-text.ts"
+import { GuessedText, Piece, pieceOf } from "./stored/guessed-text.ts"
 import { type Fields, isFields, typeOf } from "./fields.ts"
 
 type TextKind = "text" | "reasoning"

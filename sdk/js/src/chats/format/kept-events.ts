@@ -7,7 +7,7 @@
 // - Transient parts, the text of a step that is reset, and all events after an error are omitted.
 // - Of server-sent events, only the text stays. AG-UI loses its state, snapshots, steps, and custom and raw events.
 // - An event of an unknown type stays, because a later reader can need it.
-import { GuessedText, Piece } from "./compat/guessed-text.ts"
+import { GuessedText, Piece } from "./stored/guessed-text.ts"
 import { type Fields, isFields, typeOf } from "./fields.ts"
 import { beginsEvent, hasJsonLines, isAgUi, pieceOfLine, valuesOfBody } from "./formats.ts"
 import { Copies } from "./records.ts"

@@ -19,25 +19,26 @@ export interface FileOptions {
    * The total size of the files that one call of a model gets. If a chat has more, the model gets a note in
    * place of each older file.
    *
-   * @defaultValue 32 MiB, or twice `maxContextBytes` if that is less.
+   * @defaultValue twice `maxContextBytes`, but at most 32 MiB.
    */
   maxContextFileBytes?: number
   /**
    * The prefixes of the URLs that a browser may give to a file, besides uploads and data URLs. Your server
-   * or the provider downloads such a file. **Pass `[]`,** unless you keep
+   * or the provider downloads such a file. You need the option only if you keep
    * [files in your own storage](guides/attachments.md#files-with-a-url). The entry `"providerReference"`
    * permits [files at the provider](chat-behaviour.md#files-that-a-browser-names).
    *
-   * @defaultValue all URLs and keys, except those of buckets and of files at a provider.
+   * @defaultValue none.
    */
   fileUrls?: readonly string[]
   /**
    * Of the files in user messages, the model gets only PNG, JPEG, GIF, WebP and PDF, and those with a
    * `providerReference`. It gets
    * [the text of a text file, and a note](guides/attachments.md#what-the-model-gets) for each other one. The
-   * history keeps all files. Omit the option if your model reads more, such as audio.
+   * history keeps all files. A provider could otherwise reject the file in each later turn. Pass `false` if your
+   * model reads more, such as audio.
    *
-   * @defaultValue `false`.
+   * @defaultValue `true`.
    */
   commonFiles?: boolean
 }
@@ -45,40 +46,25 @@ export interface FileOptions {
 /** The options of `createChats`. */
 export interface ChatsOptions extends AnswerOptions, BackgroundOptions, DeliveryOptions, FileOptions {
   /**
-   * Your server responds only with the name of a stream, and the browser reads the answer from the nodes. It
-   * then needs no open connection to your server. The transport of `useChat` must use
-   * [`directFetch`](#directfetch). This option implies [`storedOnly`](javascript.md#storedonly).
+   * The folder with the chats of one user. It must end with a slash. Each caller of these chats can read and
+   * change all chats in the folder.
    *
-   * @defaultValue `false`.
+   * ```ts
+   * createChats(mainstem, { prefix: path`users/${user}/chats/` })
+   * ```
    */
-  direct?: boolean
+  prefix: string
   /**
-   * Stores the user messages and the answers as a chat. Without it, the adapter stores only the stream of
-   * each answer, and you keep the messages in your own database. `chats.handle`, the hooks and all methods
-   * that read or change messages need this option.
-   *
    * The history does not expire by default. To delete chats that nobody uses, give it a TTL here or with a
    * [rule](guides/rules.md). Choose at least 30 seconds.
    *
    * ```ts
-   * createChats(mainstem, { history: { ttlSeconds: 90 * 86400 } })
+   * createChats(mainstem, { prefix, history: { ttlSeconds: 90 * 86400 } })
    * ```
    *
-   * @defaultValue `false`.
+   * @defaultValue no TTL.
    */
-  history?: boolean | { ttlSeconds?: number }
-  /**
-   * Where the messages for the model come from. With `"page"`, the model gets the messages that the browser
-   * has sent. With `"store"`, it gets the stored history, and only the last message of the request counts.
-   * No model then starts while the nodes are down. `"store"` needs `history`.
-   *
-   * **Choose `"store"` if your tools have effects,** because a browser can otherwise
-   * [invent an approval](chat-behaviour.md#what-a-browser-can-add). The requests of `useSharedChat` always
-   * use the stored history, but a user can send other requests to the same route.
-   *
-   * @defaultValue `"page"`.
-   */
-  context?: "page" | "store"
+  history?: { ttlSeconds?: number }
   /**
    * The most turns that a model gets from the stored history. Lower it to save tokens.
    * [What a model gets](chat-behaviour.md#what-a-model-gets) explains which turns of a longer chat are left
@@ -90,14 +76,14 @@ export interface ChatsOptions extends AnswerOptions, BackgroundOptions, Delivery
   /**
    * The most [bytes](limits.md#chats) of messages that a model gets from the stored history. A page of the
    * history has the same limit, and a larger user message gets status 413. A model and a page always get at
-   * least one turn. Set it if you do not trust your users, because each request holds these bytes
-   * [in memory](limits.md#the-memory-of-your-server). 8 MiB hold a long book.
+   * least one turn. Each request holds these bytes
+   * [in memory](limits.md#the-memory-of-your-server). The default holds a long book, and `Infinity` sets no limit.
    *
-   * @defaultValue no limit for a model, and 32 MiB for the page that a tab gets.
+   * @defaultValue 8 MiB.
    */
   maxContextBytes?: number | undefined
   /**
-   * The names of all tools that run in the browser. With `context: "store"`, a browser can supply results
+   * The names of all tools that run in the browser. A browser can supply results
    * only for these tools, and a result for another tool gets status 409.
    *
    * The default is usually right, because your server would have run its own tools before the answer
@@ -109,7 +95,7 @@ export interface ChatsOptions extends AnswerOptions, BackgroundOptions, Delivery
   /**
    * What happens if a user message arrives while an answer is running. `"replace"` stops the running answer.
    * `"wait"` answers the new message afterwards. `"steer"` passes it to the running model between two steps,
-   * with [`run.steer`](#runsteer). The last two need `history`.
+   * with [`run.steer`](#runsteer).
    * [The guide](guides/chats.md#send-a-message-during-an-answer) has an example.
    *
    * @defaultValue `"replace"`.
@@ -124,9 +110,9 @@ export interface ChatsOptions extends AnswerOptions, BackgroundOptions, Delivery
   keepAliveSeconds?: number
   /**
    * An answer fails if your model yields no chunk for this time. This ends an answer whose provider hangs.
-   * The time also runs while a tool works, so choose more than your slowest tool needs.
+   * The time also runs while a tool works, so choose more than your slowest tool needs. `0` sets no limit.
    *
-   * @defaultValue `600` with `chats.handle`, and otherwise `0`, which sets no limit.
+   * @defaultValue `600`.
    */
   silenceSeconds?: number | undefined
   /**
@@ -145,34 +131,32 @@ export interface ChatsOptions extends AnswerOptions, BackgroundOptions, Delivery
   maxLiveReads?: number | undefined
 }
 
-/** The default of `silenceSeconds` with `handle`. It is longer than the timeouts of common providers and tools. */
-export const handleSilenceSeconds = 600
+/** The defaults that both packages share. sdk/chat-defaults.json has them as data. */
+export const defaults = {
+  maxBodyBytes: 8 * 1024 * 1024,
+  maxContextBytes: 8 * 1024 * 1024,
+  // This is longer than the timeouts of common providers and tools.
+  silenceSeconds: 600,
+  modelRetrySeconds: 300,
+  fileUrls: [] as readonly string[],
+  commonFiles: true,
+}
 
 /** Proxies and serverless platforms commonly end a silent request after 30 s. */
 export const pollSecondsMax = 25
 
 export function checkOptions(options: ChatsOptions): void {
-  const {
-    history,
-    context = "page",
-    overlap = "replace",
-    contextTurns = 1,
-    pageTools = [],
-    silenceSeconds = 0,
-  } = options
+  const { overlap = "replace", contextTurns = 1, pageTools = [], silenceSeconds = 0 } = options
+  checkUnsupported(options)
   if (!(silenceSeconds >= 0))
     throw new InvalidRequestError("The option silenceSeconds is invalid. Pass a number, or 0 for no limit.")
   checkLimits(options)
   if (!areTexts(pageTools))
     throw new InvalidRequestError("The option pageTools is invalid. Pass a list with the names of tools.")
-  if (!["page", "store"].includes(context) || !["replace", "wait", "steer"].includes(overlap) || !(contextTurns >= 1)) {
+  if (!["replace", "wait", "steer"].includes(overlap) || !(contextTurns >= 1)) {
     throw new InvalidRequestError(
-      'An option is invalid. context is "page" or "store", overlap "replace", "wait" or "steer", ' +
-        "and contextTurns at least 1.",
+      'An option is invalid. overlap is "replace", "wait" or "steer", and contextTurns at least 1.',
     )
-  }
-  if (!history && (context !== "page" || overlap !== "replace")) {
-    throw new InvalidRequestError("The options context and overlap need a history. Set the option history.")
   }
 }
 
@@ -183,8 +167,13 @@ export function checkPollSeconds({ pollSeconds = pollSecondsMax }: ChatsOptions)
   )
 }
 
-export function needHistory({ history }: ChatsOptions): void {
-  if (!history) throw new InvalidRequestError("The chats have no history. Set the option history.")
+// To ignore one of these would store messages, or keep them from the model, against the wish of the application.
+function checkUnsupported({ history, context, direct }: { history?: unknown; context?: unknown; direct?: unknown }) {
+  if (history !== false && context !== "page" && !direct) return
+  throw new InvalidRequestError(
+    "Chats always store their history, give it to the model, and send the answer through your server. Remove the " +
+      "options history: false, context and direct. To keep your own database, use @mainstem/sdk/resumable-stream.",
+  )
 }
 
 function checkLimits(options: ChatsOptions): void {

@@ -21,7 +21,8 @@ export interface Job {
   waits?:
     | {
         overlap: Overlap
-        context: "page" | "store"
+        /** This package ignores it. Without "store", a server of 0.7.0 would trust the browser. */
+        context: string
         request: Pick<ChatRequest, "messages" | "trigger" | "seen"> & {
           message_id?: string | undefined
           context?: "store" | undefined

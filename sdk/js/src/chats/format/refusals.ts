@@ -5,13 +5,14 @@ export const reasonHeader = "Mainstem-Reason"
 /** With this parameter, the sender of a request says that it repeats the request after status 503. */
 export const retryParameter = "mainstem-retry"
 
-/** The status of each reason. Some differ in Python, because released programs rely on them. */
+/** The status of each reason. */
 export const statuses = {
   INVALID_REQUEST: 400,
   ID_TOO_LONG: 400,
   NO_ROUTE: 404,
   CHAT_NOT_FOUND: 404,
   FILE_NOT_FOUND: 404,
+  ANSWER_NOT_FOUND: 404,
   WRONG_METHOD: 405,
   BODY_INCOMPLETE: 408,
   CONFLICT: 409,
@@ -22,12 +23,12 @@ export const statuses = {
   FILE_TOO_LARGE: 413,
   NO_ROOM_FOR_FILE: 413,
   NOT_JSON: 415,
-  QUOTA_EXCEEDED: 507,
-  MESSAGE_TOO_LARGE: 507,
-  CHAT_FULL: 507,
-  STORE_FULL: 507,
+  QUOTA_EXCEEDED: 413,
+  MESSAGE_TOO_LARGE: 413,
+  CHAT_FULL: 413,
+  STORE_FULL: 413,
   DISK_FULL: 507,
-  CHAT_DAMAGED: 503,
+  CHAT_DAMAGED: 500,
   UNAVAILABLE: 503,
 }
 

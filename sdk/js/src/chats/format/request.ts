@@ -12,11 +12,10 @@ export interface ChatRequest<M extends UIMessage = UIMessage> {
   trigger?: string | undefined
   /** The message that the request edits, regenerates or continues. */
   messageId?: string | undefined
-  /** The IDs of the last messages that the tab has shown. `SharedChatTransport` adds them. */
+  /** The IDs of the last messages that the tab has shown. `useSharedChat` adds them. */
   seen?: string[] | undefined
   /**
-   * With this object, the model gets its messages from the store, whatever the option `context` is. `answerId`
-   * lets a browser [repeat its request](chat-routes.md#repeat-a-request), and `continues`
+   * `answerId` lets a browser [repeat its request](chat-routes.md#repeat-a-request), and `continues`
    * [continues the last answer](chat-routes.md#continue-an-answer).
    */
   mainstem?: { answerId?: string | undefined; continues?: boolean | undefined } | undefined

@@ -2,42 +2,40 @@
 import type { UIMessage } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
 import type { Step } from "./entries.ts"
-import type { ChatsOptions } from "./options.ts"
+import { type ChatsOptions, defaults } from "./options.ts"
 
 /** An object or a list needs at least this much memory, although two characters can write it. */
 const containerBytes = 32
 const stringBytes = 16
 
-// A tab that sends all its messages cannot have more, because `handle` would refuse its body.
-const defaultPageBytes = 32 * 1024 * 1024
-// A message of `useChat` can have several photos as data URLs.
-const defaultMessageBytes = 64 * 1024 * 1024
+// An answer that `useChat` continues can have several photos as data URLs.
+const answerBytesMax = 64 * 1024 * 1024
 // A body may have this number of objects and lists, however low its limit is. They need about 16 MiB.
 const fewContainers = 256 * 1024
 
-/** Returns the limit for a page that a tab gets, and for the messages that wait. */
+/** Returns the limit for a model's messages, for a page, and for the messages that wait. */
 export function pageBytesOf({ maxContextBytes }: ChatsOptions): number {
-  return maxContextBytes ?? defaultPageBytes
+  return maxContextBytes ?? defaults.maxContextBytes
 }
 
 /** Throws if the last message of a request is too large. An answer that a tab continues can exceed the context. */
-export function checkMessageSize(message: UIMessage, { maxContextBytes }: ChatsOptions): void {
-  const bytesMax = (message.role === "user" && maxContextBytes) || defaultMessageBytes
+export function checkMessageSize(message: UIMessage, options: ChatsOptions): void {
+  const bytesMax = message.role === "user" ? pageBytesOf(options) : answerBytesMax
   if (sizeOf(message) > bytesMax)
     throw tooLarge(`The message has more than ${bytesMax} bytes. Send less text or smaller files.`)
 }
 
 /** Reports whether an answer has room for more from a browser. Each request could otherwise add a whole body to it. */
-export function takesMore(steps: Step[], more: object, { maxContextBytes }: ChatsOptions): boolean {
+export function takesMore(steps: Step[], more: object, options: ChatsOptions): boolean {
   const ofBrowser = steps.filter((step) => step.type === "results" || (step.type === "message" && step.replaces))
-  return !maxContextBytes || sizeOf([ofBrowser, more]) <= maxContextBytes
+  return sizeOf([ofBrowser, more]) <= pageBytesOf(options)
 }
 
 /** Throws unless an answer has room for these results of tools. */
 export function checkResultsSize(steps: Step[], results: object[], options: ChatsOptions): void {
   if (!results.length || takesMore(steps, results, options)) return
   throw tooLarge(
-    `The results of tools in this answer have more than ${options.maxContextBytes} bytes. Send a new message.`,
+    `The results of tools in this answer have more than ${pageBytesOf(options)} bytes. Send a new message.`,
   )
 }
 

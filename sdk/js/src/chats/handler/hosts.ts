@@ -18,7 +18,7 @@ export interface Host<R extends RunsControls> {
   refusalOf?: (request: Request) => Response | undefined
 }
 
-/** The runs of one folder. All bundles of a process share them, and so do the versions of a reloaded module. */
+/** The runs of one folder and prefix. All bundles of a process share them, and all versions of a reloaded module. */
 interface Shared<R> {
   runs: R
   /** It belongs to the handler that serves the requests, or else to the first one. */
@@ -65,7 +65,7 @@ export class Server<R extends RunsControls> implements Host<R> {
   async handOver(): Promise<void> {
     const shared = this.#join()
     await shared.handOver()
-    for (const [folder, other] of globals[sharedKey]!) if (other === shared) globals[sharedKey]!.delete(folder)
+    for (const [key, other] of globals[sharedKey]!) if (other === shared) globals[sharedKey]!.delete(key)
   }
 
   async serve(request: Request, respond: (runs: R) => Promise<Response>): Promise<Response> {
@@ -97,7 +97,7 @@ export class Server<R extends RunsControls> implements Host<R> {
     if (shared.isServed && shared.generate !== this.#generate && !isReload) {
       throw new InvalidRequestError(
         `Two handlers serve the runs in ${this.#settings.runs.folder}. Call createChatHandler outside of your route, ` +
-          "and give each further handler its own runs.folder. If you reload modules, set NODE_ENV=development.",
+          "and give each further handler its own chats.prefix or runs.folder. If you reload modules, set NODE_ENV=development.",
       )
     }
     this.#hasServed = true
@@ -107,12 +107,14 @@ export class Server<R extends RunsControls> implements Host<R> {
 
   #join(): Shared<R> {
     if (this.#shared) return this.#shared
-    const { runs: options, graceSeconds } = this.#settings
+    const { runs: options, chats, graceSeconds } = this.#settings
     checkProcess()
     globals[sharedKey] ??= handedOverAtSignals()
     const all = globals[sharedKey]
-    const folder = canonicalName(options.folder)
-    const shared: Shared<R> = (all.get(folder) as Shared<R> | undefined) ?? {
+    // Two prefixes overlap if one begins with the other.
+    const own = `${canonicalName(options.folder)} ${canonicalName(chats.prefix)}`
+    const key = [...all.keys()].find((other) => other.startsWith(own) || own.startsWith(other)) ?? own
+    const shared: Shared<R> = (all.get(key) as Shared<R> | undefined) ?? {
       runs: this.#create((...args) => shared.generate(...args)),
       generate: this.#generate,
       isServed: false,
@@ -122,7 +124,7 @@ export class Server<R extends RunsControls> implements Host<R> {
         shared.hasLeft = true
       },
     }
-    all.set(folder, shared)
+    all.set(key, shared)
     this.#shared = shared
     return shared
   }

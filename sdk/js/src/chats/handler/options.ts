@@ -2,7 +2,7 @@
 import type { ToolSet, UIMessage } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
 import { leaseSecondsMax } from "../attempts/leases.ts"
-import type { RetryOptions } from "../attempts/settings.ts"
+import type { RunsOptions } from "../attempts/settings.ts"
 import type { ChatsOptions } from "../format/options.ts"
 import type { HandleOptions } from "../routes/serve.ts"
 import type { AgentCall, AgentRun } from "./agent.ts"
@@ -48,25 +48,25 @@ export interface ChatHandlerOptions<
   agent: (run: AgentRun) => AgentCall<T> | Promise<AgentCall<T>>
   /**
    * Returns the [options of `chats.handle`](#chatshandle) for one request, such as `check`. Here, `data` must
-   * be an object, and `maxBodyBytes` is 8 MiB by default.
+   * be an object.
    *
    * @defaultValue none.
    */
   handle?: (user: string, request: R) => HandleOptions<UIMessage, object> | Promise<HandleOptions<UIMessage, object>>
   /**
-   * The [options of `createChats`](#createchats), such as `onError`. `context` is always `"store"`. `prefix`
+   * The [options of `createChats`](#createchats), such as `onError`. `prefix`
    * replaces `users/` in the folder of each user.
    *
-   * @defaultValue `history: true`, `fileUrls: []`, `commonFiles: true`, and 8 MiB for `maxContextBytes`.
+   * @defaultValue `prefix: "users/"`.
    */
-  chats?: Omit<ChatsOptions, "context">
+  chats?: Partial<ChatsOptions>
   /**
-   * The [options of `createRuns`](#createruns), and [`graceSeconds`](#graceseconds). A server continues each
-   * run in its `folder`, so each further handler needs a folder of its own.
+   * The [options of `createRuns`](#createruns), and [`graceSeconds`](#graceseconds). A handler continues the
+   * runs in its `folder` whose chats are below its `prefix`. So two handlers must differ in one of them.
    *
-   * @defaultValue `folder: "runs/chat/"` and `modelRetrySeconds: 300`.
+   * @defaultValue `folder: "runs/chat/"`.
    */
-  runs?: Partial<RetryOptions> & { graceSeconds?: number | undefined }
+  runs?: Partial<RunsOptions> & { graceSeconds?: number | undefined }
   /**
    * Set it on a [serverless platform](guides/deploys.md#on-a-serverless-platform). `maxSeconds` is the time
    * limit of your function. An invocation hands over its runs in time before this limit, and the handler also
@@ -79,15 +79,12 @@ export interface ChatHandlerOptions<
 
 /** The options after their check, with their defaults. */
 export interface HandlerSettings {
-  chats: ChatsOptions & { prefix: string }
-  runs: RetryOptions
+  chats: ChatsOptions
+  runs: RunsOptions
   graceSeconds: number
   /** When an invocation of a serverless function begins its hand-over. */
   leaveSeconds: number | undefined
 }
-
-/** The default of the limits in bytes. It holds a long book. */
-export const defaultBytes = 8 * 1024 * 1024
 
 // After the grace, the hand-over still needs a few requests.
 const reserveSeconds = 10
@@ -95,8 +92,8 @@ const names = ["user", "agent", "handle", "chats", "runs", "serverless"]
 
 export function handlerSettingsOf(options: Partial<ChatHandlerOptions> = {}): HandlerSettings {
   const { user, agent, handle, chats = {}, runs = {}, serverless } = options
-  const { prefix = "users/", history = true, fileUrls = [], commonFiles = true, maxContextBytes = defaultBytes } = chats
-  const { folder = "runs/chat/", modelRetrySeconds = 300, graceSeconds = 20 } = runs
+  const { prefix = "users/" } = chats
+  const { folder = "runs/chat/", graceSeconds = 20 } = runs
   // A misplaced `toolApproval` or `check` would silently have no effect.
   const unknown = Object.keys(options).find((name) => !names.includes(name))
   demand(
@@ -113,7 +110,6 @@ export function handlerSettingsOf(options: Partial<ChatHandlerOptions> = {}): Ha
     !handle || typeof handle === "function",
     "The option handle is invalid. Pass a function that returns the options.",
   )
-  demand(prefix.endsWith("/"), "The option prefix is invalid. End it with a slash.")
   demand(
     graceSeconds >= 0 && graceSeconds <= leaseSecondsMax,
     `graceSeconds is invalid. Pass a number from 0 to ${leaseSecondsMax}.`,
@@ -125,8 +121,8 @@ export function handlerSettingsOf(options: Partial<ChatHandlerOptions> = {}): Ha
   )
   const { waitUntil } = serverless || chats
   return {
-    chats: { ...chats, prefix, history, fileUrls, commonFiles, maxContextBytes, waitUntil, context: "store" },
-    runs: { ...runs, folder, modelRetrySeconds },
+    chats: { ...chats, prefix, waitUntil },
+    runs: { ...runs, folder },
     graceSeconds,
     leaveSeconds,
   }

@@ -4,7 +4,6 @@ import { InvalidRequestError } from "../../errors.ts"
 import { isFields } from "../format/fields.ts"
 import type { ChatBody } from "../format/request.ts"
 import type { HandleOptions } from "../routes/serve.ts"
-import { defaultBytes } from "./options.ts"
 
 /** The request of `node:http`. */
 type Incoming = { readableDidRead?: boolean; rawBody?: unknown }
@@ -40,5 +39,5 @@ export function handleOptionsOf(user: string, own: HandleOptions<UIMessage, obje
     if (value !== undefined && !isFields(value)) throw new TypeError("The option data is invalid. Pass an object.")
     return { ...value, user }
   }
-  return { ...own, data, maxBodyBytes: own.maxBodyBytes ?? defaultBytes }
+  return { ...own, data }
 }

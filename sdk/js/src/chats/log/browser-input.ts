@@ -1,5 +1,4 @@
-// What a browser may add to an answer if the context comes from the store: approvals, and the results of its own
-// tools. A browser that supplies the context can tell the model anything, so these rules would not restrict it.
+// What a browser may add to an answer: approvals, and the results of its own tools.
 import { noop } from "../../streams.ts"
 import type { Step, ToolResult } from "../format/entries.ts"
 import { isFields, typeOf } from "../format/fields.ts"

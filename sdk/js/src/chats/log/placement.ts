@@ -33,13 +33,7 @@
 // - an answer that is deleted, or has later messages, or has fewer parts than the stored one;
 // - an approval that the stored answer does not show as requested, with the same ID.
 //
-// If the browser owns the context, also add the messages of the request between the match and the last one. Omit system
-// messages, and omit an answer if its user message would not precede it. If the tab has more of a stopped or lost
-// answer than the log has, add the tab's version with `replaces`. If the log lacks the last answer of the tab, add this
-// answer with its approvals, and carry them out. The log cannot tell whether such a chat was deleted, has expired, was
-// never stored, or comes from another database.
-//
-// If the server owns the context, a browser can add only user messages, approvals, and the results of its own tools.
+// A browser can add only its last user message, approvals, and the results of its own tools.
 // The application can name these tools. Otherwise they are the tools whose calls a finished run could have run, and has
 // left open. Refuse an answer that has any other result.
 import type { UIMessage } from "ai"
@@ -85,7 +79,6 @@ const recentMessagesMin = 4
 
 /** Adds the messages of a request to the log, whose last run must have its end. */
 export async function place(log: Log, request: ChatRequest, options: ChatsOptions): Promise<Placement> {
-  const trustsBrowser = options.context !== "store"
   const { messages, seen } = request
   const last = messages.at(-1)!
   const match = await findMatch(log, request, options)
@@ -97,11 +90,10 @@ export async function place(log: Log, request: ChatRequest, options: ChatsOption
   const isStored = index === messages.length - 1
 
   if (last.role === "assistant") {
-    if (hidden.length || deleted.has(last.id) || (!isStored && !trustsBrowser)) return "stale"
-    const placement = isStored ? await placeContinuation(node!, last, options) : "placed"
+    if (hidden.length || deleted.has(last.id) || !isStored) return "stale"
+    const placement = await placeContinuation(node!, last, options)
     if (placement !== "placed") return placement
     await goBack(log, match, messages, options)
-    if (!isStored) addMissing(log, match, request, trustsBrowser, true)
     return "placed"
   }
   if (isStored) return placeAgain(log, request, node!, { hidden, hasSeenAll }, options)
@@ -109,7 +101,7 @@ export async function place(log: Log, request: ChatRequest, options: ChatsOption
   // Without `seen`, a tab that has removed messages cannot be told from one that has never had them. Only the first
   // may hide them, so the user message of such a tab goes to the end of the chat.
   if (hasSeenAll) await goBack(log, match, messages, options)
-  addMissing(log, match, request, trustsBrowser, !!hasSeenAll)
+  log.extend({ type: "message", message: last, revised: !isNewUserMessage(request) || undefined })
   return "placed"
 }
 
@@ -211,64 +203,30 @@ async function goBack(log: Log, { node, index }: Match, messages: UIMessage[], o
   await complete(log, node, messages[index]!, options)
 }
 
-// Adds the messages that the browser has and the log lacks.
-function addMissing(log: Log, match: Match, request: ChatRequest, trustsBrowser: boolean, followsMatch: boolean): void {
-  const { messages } = request
-  const { node, index, later } = match
-  // An answer needs its user message before it. A greeting before the first user message belongs to the application.
-  const first = node && followsMatch ? index + 1 : messages.findIndex(({ role }, i) => i > index && role === "user")
-  const steered = new Set([node, ...later].flatMap((other) => other?.steered ?? []))
-  for (const message of messages.slice(trustsBrowser ? first : -1)) {
-    const isAllowed = message.role === "user" || message.role === "assistant"
-    const revised = (message === messages.at(-1) && message.role === "user" && !isNewUserMessage(request)) || undefined
-    if (isAllowed && !steered.has(message.id)) log.extend({ type: "message", message, revised })
-  }
-}
-
-// Adds the tool results of the browser to an answer, or the tokens that the store has missed.
+// Adds the tool results of the browser to an answer.
 async function complete(log: Log, node: Node, ofBrowser: UIMessage, options: ChatsOptions): Promise<void> {
-  const trustsBrowser = options.context !== "store"
-  if (node.role !== "assistant" || (!isCut(node) && !toolsOf(ofBrowser).length)) return
+  if (node.role !== "assistant" || !toolsOf(ofBrowser).length) return
   const stored = await build(node.id, node.steps, noop)
-  const offered = stored ? resultsOf(stored, ofBrowser) : []
-  const results = trustsBrowser ? offered : await permittedResults(node, offered, options.pageTools)
-  if (trustsBrowser && isAhead(node, stored, ofBrowser) && takesMore(node.steps, ofBrowser, options))
-    log.extend({ type: "message", message: ofBrowser, replaces: true })
-  else if (results.length && takesMore(node.steps, results, options)) log.extend({ type: "results", results })
+  const results = await permittedResults(node, stored ? resultsOf(stored, ofBrowser) : [], options.pageTools)
+  if (results.length && takesMore(node.steps, results, options)) log.extend({ type: "results", results })
 }
 
 async function placeContinuation(node: Node, ofBrowser: UIMessage, options: ChatsOptions): Promise<Placement> {
-  const { context, pageTools } = options
-  const trustsBrowser = context !== "store"
   const stored = await build(node.id, node.steps, noop)
   if (stored && countParts(stored) > countParts(ofBrowser)) return "stale"
   const results = stored ? resultsOf(stored, ofBrowser) : []
-  if (!trustsBrowser && (await permittedResults(node, results, pageTools)).length < results.length) return "unpermitted"
+  if ((await permittedResults(node, results, options.pageTools)).length < results.length) return "unpermitted"
   checkResultsSize(node.steps, results, options)
   const calls = new Map(toolsOf(stored).map((call) => [call.toolCallId, call]))
   const areApprovalsValid = toolsOf(ofBrowser).every(({ toolCallId, state, approval }) => {
     const call = calls.get(toolCallId)
     if (state !== "approval-responded") return true
     if (call?.state === "approval-requested") return results.some((result) => result.toolCallId === toolCallId)
-    if (call?.approval?.approved === undefined) return trustsBrowser && isAhead(node, stored, ofBrowser)
+    if (call?.approval?.approved === undefined) return false
     // A run has ended without a result for this call, and the tab has completed another one.
     return call.state === state && call.approval.approved === approval?.approved && !!results.length
   })
   return areApprovalsValid ? "placed" : "stale"
-}
-
-function isCut({ outcome }: Node): boolean {
-  return outcome === "stopped" || outcome === "lost"
-}
-
-// The user who asks gets tokens before the store does.
-function isAhead(node: Node, stored: UIMessage | undefined, ofBrowser: UIMessage): boolean {
-  if (!isCut(node) || !stored) return isCut(node)
-  const textLength = ({ parts }: UIMessage) =>
-    parts.reduce((sum, part) => sum + ("text" in part && typeof part.text === "string" ? part.text.length : 0), 0)
-  const approvals = (message: UIMessage) => toolsOf(message).filter(({ approval }) => approval).length
-  const leads = [countParts, textLength, approvals].map((measure) => measure(ofBrowser) - measure(stored))
-  return leads.every((lead) => lead >= 0) && leads.some((lead) => lead > 0)
 }
 
 function countParts({ parts }: UIMessage): number {

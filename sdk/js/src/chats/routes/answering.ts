@@ -3,19 +3,18 @@ import type { UIMessageChunk } from "ai"
 import { guarded } from "../../adapters/shared.ts"
 import { blockedText } from "../../adapters/texts.ts"
 import { filesOf } from "../format/file-parts.ts"
-import { checkOptions, handleSilenceSeconds, needHistory, type Overlap } from "../format/options.ts"
+import { checkOptions, type Overlap } from "../format/options.ts"
 import { errorTextOf, type Reason, type Refusal } from "../format/refusals.ts"
 import type { ChatRequest } from "../format/request.ts"
 import { checkMessageSize } from "../format/sizes.ts"
 import type { Attempt, FirstAttempts } from "../run/attempt-interface.ts"
-import { createRun } from "../run/create.ts"
 import type { Generate } from "../run/model-call.ts"
-import type { Run } from "../run/run.ts"
+import { Run } from "../run/run.ts"
 import { Polls } from "../store/polls.ts"
 import { refuse } from "./errors.ts"
 import { forAsker } from "./joining.ts"
 import { unlessDown } from "./outages.ts"
-import { optionsFor, requestOf } from "./request.ts"
+import { requestOf } from "./request.ts"
 import { cutAt, responseOf, responseOfRun, withAnswerId } from "./responses.ts"
 import type { ChatScope } from "./scope.ts"
 
@@ -43,23 +42,20 @@ const reasons: Partial<Record<Refusal, Reason>> = {
 /** Checks a request, and returns its run when the log has it or has refused it. */
 export async function startRun(
   scope: ChatScope,
-  body: string | ChatRequest,
+  body: ChatRequest,
   { generate, attempts }: Answerer,
   more: StartOptions,
 ): Promise<Run> {
   const { options } = scope
   const { overlap = options.overlap ?? "replace", data } = more
-  const { storedOnly = !!(options.storedOnly || options.direct), respondsEarly = false } = more
-  if (attempts) needHistory(options)
-  const silenceSeconds = options.silenceSeconds ?? (respondsEarly ? handleSilenceSeconds : 0)
-  const own = { ...optionsFor(body, options), silenceSeconds }
-  checkOptions({ ...own, overlap })
-  const request = requestOf(body, own, more.isOwn)
-  const chat = scope.chat(request.id, own)
-  const last = request.messages.at(-1)
-  if (last && options.history) checkMessageSize(last, options)
-  if (last?.role === "user" && filesOf(last).length) await guarded(options, () => chat.files.check([last]))()
-  const create = (attempt?: Attempt) => createRun(chat, request, { overlap, storedOnly, respondsEarly, attempt, data })
+  const { storedOnly = !!options.storedOnly, respondsEarly = false } = more
+  checkOptions({ ...options, overlap })
+  const request = requestOf(body, options, more.isOwn)
+  const chat = scope.chat(request.id)
+  const last = request.messages.at(-1)!
+  checkMessageSize(last, options)
+  if (last.role === "user" && filesOf(last).length) await guarded(options, () => chat.files.check([last]))()
+  const create = (attempt?: Attempt) => new Run(chat, request, { overlap, storedOnly, respondsEarly, attempt, data })
   const run = attempts ? attempts.begin(data, create) : create()
   await run.start(generate)
   return run
@@ -73,7 +69,7 @@ export function conflictOf({ refusal }: Run): string | undefined {
 /** Starts the run of a request, and returns the response. A tab that has chosen the ID of the run repeats its request. */
 export async function answer(
   scope: ChatScope,
-  body: string | ChatRequest,
+  body: ChatRequest,
   answerer: Answerer,
   more: StartOptions,
 ): Promise<Response> {
@@ -97,7 +93,7 @@ function responseToSender({ mainstem, prefix, options }: ChatScope, run: Run, { 
   // A tab can repeat its request any number of times.
   const reader = run.refusal === "repeated" ? Polls.readerOf(mainstem, prefix, options) : mainstem
   const response =
-    options.storedOnly || options.direct || run.refusal === "repeated"
+    options.storedOnly || run.refusal === "repeated"
       ? responseOfRun(reader, { stream: run.name, continues }, options)
       : responseOf(attempt ? (signal) => forAsker(records(signal), !!continues) : records, options)
   withAnswerId(response, run.id)

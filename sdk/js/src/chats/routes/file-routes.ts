@@ -3,11 +3,13 @@
 // A file whose first message was stored by version 0.3.0 has no name.
 import type { UIMessage } from "ai"
 import { lacksRoom, report } from "../../adapters/shared.ts"
-import { isBlocked, MainstemError } from "../../errors.ts"
+import { InvalidRequestError, isBlocked, MainstemError } from "../../errors.ts"
 import { valuesOf } from "../../streams.ts"
 import { fileParameter, filesOf, showFiles } from "../format/file-parts.ts"
+import { checkText } from "../format/input/charsets.ts"
+import { defaults } from "../format/options.ts"
 import type { Chat } from "../store/chat.ts"
-import { binaryType, type FileInfo, type Files, mediaTypeOf, uploadSeconds } from "../store/files.ts"
+import { binaryType, charsetOf, type FileInfo, type Files, mediaTypeOf, uploadSeconds } from "../store/files.ts"
 import { refuse, responseOfError, wrongMethod } from "./errors.ts"
 
 /** Gets an upload before it is stored, and can return the response that refuses it. */
@@ -72,11 +74,13 @@ async function upload(chat: Chat, request: Request, check?: CheckFile): Promise<
     const refusal = await check?.(file)
     if (refusal) return refusal
     const bytes = new Uint8Array(await file.arrayBuffer())
-    const url = await files.add(bytes, request.headers.get("Content-Type"), uploadSeconds)
+    const contentType = request.headers.get("Content-Type")
+    if (options.commonFiles ?? defaults.commonFiles) checkText(bytes, file.type, charsetOf(contentType))
+    const url = await files.add(bytes, contentType, uploadSeconds)
     return Response.json({ url }, { headers: noStore })
   } catch (error) {
     if (!(error instanceof MainstemError)) throw error
-    if (isBlocked(error) || error.reason === "FILE_TOO_LARGE") return responseOfError(error)
+    if (isBlocked(error) || (error instanceof InvalidRequestError && !error.status)) return responseOfError(error)
     if (!lacksRoom(error)) throw error
     report(error, options)
     const remedy = error.reason === "QUOTA_EXCEEDED" ? quotaRemedy : "Choose a smaller one."

@@ -9,7 +9,7 @@
 // - JavaScript refuses invalid UTF-8 in the path. In Python, the framework decides.
 import type { UIMessage } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
-import { areTexts, isFields } from "../format/fields.ts"
+import { areTexts } from "../format/fields.ts"
 import { referToFiles } from "../format/file-parts.ts"
 import type { ChatsOptions } from "../format/options.ts"
 import { type ChatRequest, isNewUserMessage } from "../format/request.ts"
@@ -17,14 +17,7 @@ import { permittedMessage } from "../format/input/permitted.ts"
 import { checkAnswerParts, checkJson, checkUserMessage } from "../format/input/user-message.ts"
 import { idLengthMax } from "../log/log.ts"
 
-// A browser can only tighten the option context.
-export function optionsFor(chat: string | ChatRequest, options: ChatsOptions): ChatsOptions {
-  return isFields((chat as ChatRequest | null)?.mainstem) ? { ...options, context: "store" } : options
-}
-
-export function requestOf(chat: string | ChatRequest, options: ChatsOptions, isOwn = false): ChatRequest {
-  const { history, context, fileUrls } = options
-  if (typeof chat !== "object" && !history) return { id: chat, messages: [] }
+export function requestOf(chat: ChatRequest, options: ChatsOptions, isOwn = false): ChatRequest {
   const { messages, seen, mainstem } = (chat ?? {}) as Partial<ChatRequest>
   if (!areMessages(messages) || !messages.length) {
     throw new InvalidRequestError(
@@ -32,10 +25,10 @@ export function requestOf(chat: string | ChatRequest, options: ChatsOptions, isO
     )
   }
   const { id, role } = messages.at(-1)!
-  if (history && role !== "user" && role !== "assistant") {
+  if (role !== "user" && role !== "assistant") {
     throw new InvalidRequestError("The last message has a role that the history does not store. Use user or assistant.")
   }
-  if (history && id.length > idLengthMax) {
+  if (id.length > idLengthMax) {
     throw new InvalidRequestError(`The ID of the last message is too long. Give it at most ${idLengthMax} characters.`)
   }
   if ((mainstem?.answerId ?? undefined) !== undefined && !isAnswerId(mainstem?.answerId)) {
@@ -44,19 +37,17 @@ export function requestOf(chat: string | ChatRequest, options: ChatsOptions, isO
     )
   }
   const request = {
-    ...(chat as ChatRequest),
+    ...chat,
     messages: messages.map(referToFiles),
     seen: areTexts(seen) ? seen : undefined,
   }
   if (isOwn) {
-    if (context === "store") checkAnswerParts(messages.at(-1)!)
+    checkAnswerParts(messages.at(-1)!)
     return request
   }
-  if (history || isFields(mainstem)) {
-    messages.forEach(checkJson)
-    checkUserMessage(request.messages.at(-1)!, options, !isNewUserMessage(request))
-  }
-  return { ...request, messages: request.messages.map((message) => permittedMessage(message, fileUrls)) }
+  messages.forEach(checkJson)
+  checkUserMessage(request.messages.at(-1)!, options, !isNewUserMessage(request))
+  return { ...request, messages: request.messages.map((message) => permittedMessage(message, options.fileUrls)) }
 }
 
 export function areMessages(messages: unknown): messages is UIMessage[] {

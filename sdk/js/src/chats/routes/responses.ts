@@ -1,8 +1,7 @@
-// The forms of a response: the events of a run as SSE, the name of its stream, and a view as JSON.
+// The forms of a response: the events of a run as SSE, and a view as JSON.
 import { UI_MESSAGE_STREAM_HEADERS, type UIMessageChunk } from "ai"
 import { reportedForUser } from "../../adapters/shared.ts"
 import { MainstemError, NotFoundError } from "../../errors.ts"
-import type { Reader } from "../../reader.ts"
 import { noop } from "../../streams.ts"
 import { times } from "../../times.ts"
 import { showFiles } from "../format/file-parts.ts"
@@ -13,10 +12,8 @@ import { messagesOf, type RunReader } from "../store/polls.ts"
 import { failureOf } from "./errors.ts"
 import { forAsker, joinRun, withOutcome } from "./joining.ts"
 
-const directType = "application/vnd.mainstem.answer+json"
-
 /** The stream of a run. With `earlier`, the tab joins the run, and these chunks precede its events. */
-interface Direct {
+interface RunStream {
   stream: string
   earlier?: UIMessageChunk[] | undefined
   /** The tab that has asked has a part of the message. */
@@ -24,12 +21,11 @@ interface Direct {
 }
 
 /**
- * Returns the response with the events of a run, or with the option `direct` the one that names its stream. With
- * `streamUrl`, the files of the chat get URLs that a browser can load.
+ * Returns the response with the events of a run. With `streamUrl`,
+ * the files of the chat get URLs that a browser can load.
  */
-export function responseOfRun(reader: RunReader, direct: Direct, options: ChatsOptions, streamUrl?: string): Response {
-  if (options.direct) return Response.json(direct, { headers: { "Content-Type": directType } })
-  const { stream, earlier, continues = false } = direct
+export function responseOfRun(reader: RunReader, run: RunStream, options: ChatsOptions, streamUrl?: string): Response {
+  const { stream, earlier, continues = false } = run
   const events = (signal: AbortSignal) =>
     earlier ? joinRun(reader, stream, earlier, signal) : forAsker(messagesOf(reader, stream, { signal }), continues)
   const chunks = (signal: AbortSignal) => withOutcome(reader, stream, events(signal), signal)
@@ -41,27 +37,6 @@ async function* withUrls(
   streamUrl: string,
 ): AsyncGenerator<UIMessageChunk, void> {
   for await (const chunk of chunks) yield showFiles({ parts: [chunk] }, streamUrl).parts[0]!
-}
-
-/**
- * Returns a `fetch` for a transport, if your server has the option [`direct`](#direct). It sends the
- * request to your server, and then reads the answer from the nodes, with a `Reader` that has a
- * [token](javascript.md#tokens-for-browsers). The tab thus also receives the will if your server dies. The
- * optional second argument replaces the global `fetch` for the requests to your server.
- *
- * ```ts
- * const transport = new DefaultChatTransport({ fetch: directFetch(reader) })
- * ```
- */
-export function directFetch(reader: Reader, send?: typeof fetch): typeof fetch {
-  return async (input, init) => {
-    const response = await (send ?? fetch)(input, init)
-    if (!response.headers.get("Content-Type")?.startsWith(directType)) return response
-    // Only a resume has `earlier`, and its URL is that of the chat.
-    const direct = (await response.json()) as Direct
-    const url = input instanceof Request ? input.url : input.toString()
-    return withAnswerId(responseOfRun(reader, direct, {}, direct.earlier && url), response.headers.get(answerHeader))
-  }
 }
 
 /**
@@ -106,8 +81,8 @@ export function responseOfView(view: object | undefined): Response {
   return view ? Response.json(view, { headers }) : new Response(null, { status: 204, headers })
 }
 
-export function withAnswerId(response: Response, id: string | null): Response {
-  if (id) response.headers.set(answerHeader, id)
+export function withAnswerId(response: Response, id: string): Response {
+  response.headers.set(answerHeader, id)
   return response
 }
 

@@ -1,6 +1,6 @@
 // The responses for tabs that have not asked.
 import type { UIMessageChunk } from "ai"
-import { entriesFrom, entriesOf } from "../../adapters/shared.ts"
+import { awaitStream, entriesFrom, entriesOf } from "../../adapters/shared.ts"
 import { InvalidRequestError } from "../../errors.ts"
 import type { StreamMetadata } from "../../reader.ts"
 import { Abridger } from "../format/known.ts"
@@ -13,6 +13,7 @@ import type { Chat } from "../store/chat.ts"
 import { continuedBy, readPage } from "../store/history.ts"
 import { waitMsOf } from "../store/listing.ts"
 import { Polls } from "../store/polls.ts"
+import { refuse } from "./errors.ts"
 import { streamUrlOf, withFileUrl, withFileUrls } from "./file-routes.ts"
 import { chunksOf, withOutcome } from "./joining.ts"
 import { responseOf, responseOfRun, responseOfView } from "./responses.ts"
@@ -43,10 +44,12 @@ export async function resume(chat: Chat, ended: boolean, request?: Request): Pro
 }
 
 /** Returns the records of a run from a number on. */
-export function responseOfEvents(chat: Chat, id: string, from: string, request: Request): Response {
+export async function responseOfEvents(chat: Chat, id: string, from: string, request: Request): Promise<Response> {
   const { mainstem, runs, options } = chat
   if (!/^\d{1,15}$/.test(from)) throw new InvalidRequestError("from is invalid. Pass the number of received events.")
   const name = runs.nameOf(id)
+  const info = await awaitStream(mainstem, name)
+  if (!info) return refuse("ANSWER_NOT_FOUND", "The answer does not exist.")
   const has = progressOf(request)
   const isInterruption = ({ type }: UIMessageChunk) => type === "abort" || type === "error"
   // The tab counts the records, so it gets those that are no events too.
@@ -59,7 +62,7 @@ export function responseOfEvents(chat: Chat, id: string, from: string, request: 
     let isExact: boolean | undefined
     let abridger: Abridger | undefined
     const reader = Polls.readerOf(mainstem, chat.prefix, options)
-    const entries = entriesFrom(reader, name, +from, { signal, isInterruption, firstOf, isRestart: isAttempt })
+    const entries = entriesFrom(reader, name, +from, { signal, isInterruption, info, firstOf, isRestart: isAttempt })
     // The field job has the data of the application.
     const shown = (record: unknown) =>
       controlOf(record)
@@ -109,7 +112,7 @@ async function waitForChange(chat: Chat, offset: string | undefined, ms: number,
 }
 
 async function replay(chat: Chat, id: string, request: Request | undefined): Promise<Response> {
-  const continued = chat.options.history ? await chat.read((log) => continuedBy(chat, log, id)) : undefined
+  const continued = await chat.read((log) => continuedBy(chat, log, id))
   const earlier = continued ? await chunksOf(continued) : []
   return responseOfRun(
     Polls.readerOf(chat.mainstem, chat.prefix, chat.options),

@@ -5,7 +5,7 @@ import { guarded } from "../../adapters/shared.ts"
 import { ConflictError, InvalidRequestError } from "../../errors.ts"
 import { textWithin } from "../../streams.ts"
 import { isFields } from "../format/fields.ts"
-import { needHistory, type Overlap } from "../format/options.ts"
+import { defaults, type Overlap } from "../format/options.ts"
 import type { ChatBody } from "../format/request.ts"
 import { checkContainers, checkMessageSize } from "../format/sizes.ts"
 import { parseObject } from "../log/metadata.ts"
@@ -17,7 +17,7 @@ import { answer, type Answerer } from "./answering.ts"
 import { refuse, responseOfError, responseOfMistake, wrongMethod } from "./errors.ts"
 import { asksForFile, serveFile } from "./file-routes.ts"
 import { isRepeated, refusalIfDown, unlessDown } from "./outages.ts"
-import { optionsFor, requestOf } from "./request.ts"
+import { requestOf } from "./request.ts"
 import { responseOfView } from "./responses.ts"
 import { responseOfChanges, responseOfEvents, responseOfOlder } from "./resume.ts"
 import type { ChatScope } from "./scope.ts"
@@ -70,10 +70,10 @@ export interface HandleOptions<M extends UIMessage = UIMessage, D = unknown> {
    */
   api?: string
   /**
-   * The size of the largest JSON body. The default is high because `useChat` sends all messages with their
-   * files in each request. If all your browsers use `useSharedChat`, you can lower it.
+   * The size of the largest JSON body. A plain `useChat` sends all messages with their
+   * files in each request, so it can need more.
    *
-   * @defaultValue 32 MiB.
+   * @defaultValue 8 MiB.
    */
   maxBodyBytes?: number
 }
@@ -85,14 +85,13 @@ interface Served {
     serve: (chatId: string, request: Request) => Promise<Response>
     serveList: (request: Request) => Promise<Response>
     resume: (chatId: string, options: { ended: boolean; request: Request }) => Promise<Response>
-    stop: (chatId: string, options: { answer: string | null }) => Promise<Response>
+    stop: (chatId: string, options: { answerId: string | null }) => Promise<Response>
     delete: (chatId: string) => Promise<Response>
   }
 }
 
 export const missingText = "The chat does not exist."
 
-const defaultBodyBytes = 32 * 1024 * 1024
 const patchBytesMax = 64 * 1024
 
 /**
@@ -105,7 +104,7 @@ export async function handle<M extends UIMessage>(
   options: HandleOptions<M>,
 ): Promise<Response> {
   const { serve, serveList } = methods
-  const { maxBodyBytes = defaultBodyBytes, api } = options
+  const { maxBodyBytes = defaults.maxBodyBytes, api } = options
   if (!(maxBodyBytes >= 1)) throw new InvalidRequestError("maxBodyBytes is invalid. Pass a number of at least 1.")
   if (request.bodyUsed) throw new InvalidRequestError("The body of the request has been read. Use the option check.")
   const { method, url, headers, signal } = request
@@ -166,21 +165,18 @@ async function routeChat({ scope, methods }: Served, chatId: string, request: Re
   const { options } = scope
   const { method } = request
   const query = new URL(request.url).searchParams
-  if (asksForFile(request) && options.history) return guarded(options, serveFile)(scope.chat(chatId), request)
-  if (method === "DELETE") return methods.stop(chatId, { answer: query.get("answer") }).catch(responseOfMistake)
-  if (method === "PATCH" && options.history)
-    return scope.withHistory(patchChat)(chatId, request).catch(responseOfMistake)
+  if (asksForFile(request)) return guarded(options, serveFile)(scope.chat(chatId), request)
+  if (method === "DELETE") return methods.stop(chatId, { answerId: query.get("answer") }).catch(responseOfMistake)
+  if (method === "PATCH") return scope.withHistory(patchChat)(chatId, request).catch(responseOfMistake)
   if (method !== "GET") return wrongMethod("GET, PATCH, DELETE")
   const read = readOf(query, request)
   if (!read) return methods.resume(chatId, { ended: true, request })
-  needHistory(options)
   return scope
     .withHistory(async (chat) => read(chat))(chatId)
     .catch(responseOfMistake)
 }
 
 async function routeList({ scope, methods }: Served, request: Request): Promise<Response> {
-  needHistory(scope.options)
   const { method, signal } = request
   const query = new URL(request.url).searchParams
   const id = query.get("id") ?? ""
@@ -216,7 +212,7 @@ async function ask<M extends UIMessage>(scope: ChatScope, text: string, answerer
     )
   }
   // `check` gets only valid requests.
-  checkMessageSize(requestOf(body, optionsFor(body, scope.options)).messages.at(-1)!, scope.options)
+  checkMessageSize(requestOf(body, scope.options).messages.at(-1)!, scope.options)
   const refused = await check?.(body)
   if (refused != null) return refused
   const overlap = typeof chosen === "function" ? chosen(body) : chosen

@@ -3,7 +3,6 @@ import type { TextStreamPart, ToolSet, UIMessage, UIMessageChunk } from "ai"
 import * as ai from "ai"
 import type { Recording } from "../../adapters/recording.ts"
 import { guarded, isOutage, report, throwToHandler } from "../../adapters/shared.ts"
-import type { Mainstem } from "../../mainstem.ts"
 import { noop } from "../../streams.ts"
 import { type Puller, pullerOf, type Source } from "../../writer.ts"
 import { withoutCutReferences, withoutSeamReferences } from "../format/cut-step.ts"
@@ -18,7 +17,7 @@ import { Context } from "../store/context.ts"
 import type { Attempt, ModelCall } from "./attempt-interface.ts"
 import type { LateResults } from "./late-results.ts"
 import { plainOptions, type Prepared, type PrepareOptions } from "./prepare.ts"
-import { sourceOf, withFewerPreviews, withoutFiles } from "./sources.ts"
+import { sourceOf, withFewerPreviews, withoutFiles, withStart } from "./sources.ts"
 import type { PassOptions, Steering, SteeringMessages } from "./steering.ts"
 import type { Turn } from "./turn.ts"
 
@@ -30,22 +29,16 @@ interface Result {
   stream?: ReadableStream<TextStreamPart<ToolSet>>
 }
 
-/** The answer for which `generate` is called. */
-export interface RunningAnswer {
-  /** The earlier name of `answerId`. */
-  id: string
+/** The answer for which `generate` is called. It is the third argument of `generate`. */
+export interface ModelRun<M extends UIMessage = UIMessage, D = unknown> {
+  /** The ID of the answer, for `chats.stop`. */
+  answerId: string
   /**
    * With `overlap: "steer"`, passes the user messages that arrive during this answer to the model, from
    * whichever server receives them. It takes a steering object of version 7 of the AI SDK, and returns it.
    * [The guide](guides/chats.md#send-a-message-during-an-answer) has a whole example.
    */
   steer: <S extends Steering>(steering: S) => S
-}
-
-/** A `RunningAnswer` with its request and the older messages. It is the third argument of `generate`. */
-export interface ModelRun<M extends UIMessage = UIMessage, D = unknown> extends RunningAnswer {
-  /** The ID of the answer, for `chats.stop`. */
-  answerId: string
   /** The body of the request, with the fields that you have added in the browser. */
   body: Record<string, unknown>
   /** Whether the history has messages before those that the model gets. */
@@ -97,7 +90,7 @@ export interface ModelRun<M extends UIMessage = UIMessage, D = unknown> extends 
    * For a `ToolLoopAgent`, pass `tools`, `prepareStep` and `stopWhen` to its constructor, and `messages` and
    * `abortSignal` to `stream`.
    *
-   * With [`context: "store"`](#context), the model also gets the result of a tool that
+   * The model also gets the result of a tool that
    * [finishes just after a stop](chat-behaviour.md#a-stop-while-a-tool-runs). So a tool should throw if the
    * abort has cut its work.
    *
@@ -124,9 +117,6 @@ interface Parts {
   onCall: () => void
 }
 
-// The clients that have got the warning about an approval. An application creates its chats in each request.
-const warned = new WeakSet<Mainstem>()
-
 /** Calls `generate`, and returns its chunks. Its `abortSignal` is the signal of the recording, which a stop aborts. */
 export async function callModel(generate: Generate, parts: Parts): Promise<Puller<UIMessageChunk>> {
   const { chat, turn, attempt, recording, isCurrent, onCall } = parts
@@ -143,12 +133,11 @@ export async function callModel(generate: Generate, parts: Parts): Promise<Pulle
     },
     async start(onError) {
       onCall()
-      if (turn.trustsApproval) warnOfApproval(chat, loaded[0])
       const answer = await generate(signal, ...loaded)
       const isOfFramework = isResult(answer)
       const source = parts.late.follow(pullerOf(isOfFramework ? chunksOf(answer, onError) : answer))
       const extract = (chunk: UIMessageChunk) => recording.waitFor(chat.files.extract(chunk))
-      const chunks = turn.withStart(turn.storesFiles ? withoutFiles(source, extract, isCurrent) : source)
+      const chunks = withStart(turn.storesFiles ? withoutFiles(source, extract, isCurrent) : source)
       return { ...chunks, isOfFramework, runsAhead: isOfFramework || "getReader" in answer }
     },
   }
@@ -158,17 +147,6 @@ export async function callModel(generate: Generate, parts: Parts): Promise<Pulle
 
 function isResult(answer: Answer): answer is Exclude<Answer, Source<unknown>> {
   return "toUIMessageStream" in answer || ("stream" in answer && "consumeStream" in answer)
-}
-
-// The AI SDK itself verifies an approval with a signature.
-function warnOfApproval({ mainstem, options }: Chat, messages: UIMessage[]): void {
-  const isUnsigned = approvedOf(messages.at(-1)).some(({ approval }) => !approval?.signature)
-  if (!isUnsigned || warned.has(mainstem)) return
-  warned.add(mainstem)
-  const text =
-    "A tool runs on an approval that only the browser has, so a user can call it with any input. Use " +
-    'createChatHandler, or pass history: true and context: "store" to createChats.'
-  report(new Error(text), options)
 }
 
 // `messageMetadata` gets each part. The option `onError` would also replace the texts that the user and the model get.
@@ -192,7 +170,7 @@ function fromStore<T>({ recording, attempt }: Parts, read: Promise<T>): Promise<
 // Returns the messages and the run for `generate`.
 async function argumentsOf(parts: Parts): Promise<[UIMessage[], ModelRun]> {
   const { chat, turn, steering, late, pass, recording, attempt, data } = parts
-  const { id, request, context = new Context(chat, request.messages) } = turn
+  const { id, request, context = new Context(chat, []) } = turn
   const { files, options } = chat
   const interrupted = interruptedOf(attempt?.taken?.kept)
   const onError = (error: unknown) => report(error, options)
@@ -212,7 +190,6 @@ async function argumentsOf(parts: Parts): Promise<[UIMessage[], ModelRun]> {
   late.approved = approvedOf(messages.at(-1)).map(({ toolCallId }) => toolCallId)
   const run: ModelRun = {
     answerId: id,
-    id,
     chat: chat.name,
     body: { ...request },
     hasOlder: context.hasOlder,

@@ -10,7 +10,7 @@ import { noop, sleep, unlessAborted, within } from "../../streams.ts"
 import { answerTimes, times } from "../../times.ts"
 import type { CreateOptions, LeaseOptions, Puller, Writer } from "../../writer.ts"
 import type { Outcome } from "../format/entries.ts"
-import type { Overlap } from "../format/options.ts"
+import { defaults, type Overlap } from "../format/options.ts"
 import { abortChunk, will } from "../format/records.ts"
 import { errorTextOf, type Refusal } from "../format/refusals.ts"
 import type { ChatRequest } from "../format/request.ts"
@@ -23,7 +23,7 @@ import { addRun, type LocalRun, removeRun, runsOf } from "./local-runs.ts"
 import { callModel, type Generate } from "./model-call.ts"
 import { lazily, sourceOf } from "./sources.ts"
 import { SteeringMessages } from "./steering.ts"
-import type { Turn } from "./turn.ts"
+import { Turn } from "./turn.ts"
 
 export interface RunOptions {
   overlap: Overlap
@@ -65,10 +65,10 @@ export class Run implements LocalRun {
   readonly name: string
   readonly delivery: Delivery<UIMessageChunk>
   refusal: Refusal | undefined
-  protected readonly chat: Chat
-  protected readonly turn: Turn
+  readonly #chat: Chat
+  readonly #turn: Turn
   /** The creation of the stream. */
-  protected writer!: Promise<Writer>
+  #writer!: Promise<Writer>
   readonly #options: RunOptions
   #state: RunState = "entering"
   // Before its first chunk, the model has no outcome.
@@ -81,17 +81,17 @@ export class Run implements LocalRun {
   #isGone = false
   readonly #steering: SteeringMessages
   /** Ends the work that accompanies the model. */
-  protected readonly modelEnd = new AbortController()
+  readonly #modelEnd = new AbortController()
 
-  constructor(chat: Chat, turn: Turn, options: RunOptions) {
-    const { storedOnly, attempt } = options
+  constructor(chat: Chat, request: ChatRequest, options: RunOptions) {
+    const { storedOnly, attempt, overlap } = options
+    const turn = new Turn(chat, request, overlap, attempt)
     const earlier = [...runsOf(chat)]
-    this.chat = chat
-    this.turn = turn
-    this.id = this.turn.id
+    this.#chat = chat
+    this.#turn = turn
+    this.id = this.#turn.id
     this.#steering = new SteeringMessages(chat, this.id, attempt?.taken?.kept.events)
     this.name = chat.runs.nameOf(this.id)
-    // After a refusal of the nodes, the model would run without the log.
     if (isTooLong(this.name)) {
       throwToHandler(new InvalidRequestError("The name is too long.", { status: 414, reason: "NAME_TOO_LONG" }))
     }
@@ -111,7 +111,7 @@ export class Run implements LocalRun {
       onMessage: (json, chunk) => this.#note(chunk, json),
       onEnd: (closed) => void this.#end(closed),
       storedOnly,
-      onError: (error) => this.onError(error),
+      onError: (error) => this.#onError(error),
     })
     this.#outcome = attempt?.taken?.kept.isComplete
       ? attempt.taken.kept.events.reduce(outcomeAfter, "finished")
@@ -121,7 +121,7 @@ export class Run implements LocalRun {
   }
 
   get request(): ChatRequest {
-    return this.turn.request
+    return this.#turn.request
   }
 
   get attempt(): Attempt | undefined {
@@ -159,13 +159,13 @@ export class Run implements LocalRun {
 
   /** Waits for the log, starts the model, and leaves the rest to the background. */
   async start(generate: Generate): Promise<void> {
-    const rest = [this.#watch(this.modelEnd.signal), this.#steps.done.promise]
+    const rest = [this.#watch(this.#modelEnd.signal), this.#steps.done.promise]
     const finish = (work: Promise<void>) => {
       const finished = work.finally(() => Promise.all(rest))
-      inBackground(finished, this.chat.options)
+      inBackground(finished, this.#chat.options)
     }
     try {
-      await this.waitForLog()
+      await this.logged().catch(throwToHandler)
       // A stop or a hand-over can have kept the request from the log. This then leads on to "ending".
       if (this.#state === "entering") this.#moveTo("running")
       const isLater = this.#state === "waiting" || this.#options.respondsEarly
@@ -180,18 +180,14 @@ export class Run implements LocalRun {
     }
   }
 
-  protected waitForLog(): Promise<unknown> {
-    return this.logged().catch(throwToHandler)
-  }
-
   #note(chunk: UIMessageChunk, json: string): void {
     this.#outcome = outcomeAfter(this.#outcome, chunk)
     this.#heardAt = this.delivery.recording.activeMs
-    this.turn.note(json)
+    this.#turn.note(json)
   }
 
-  protected onError(error: unknown): void {
-    report(error, this.chat.options)
+  #onError(error: unknown): void {
+    report(error, this.#chat.options)
     if (this.attempt && this.delivery.recording.failure && this.#state === "running") this.#fail(will)
   }
 
@@ -205,81 +201,77 @@ export class Run implements LocalRun {
     if (!successors[this.#state].includes(state)) return false
     this.#state = state
     if (state === "waiting") this.#steps.waits.resolve()
-    else if (!this.isCurrent) this.modelEnd.abort()
+    else if (!this.isCurrent) this.#modelEnd.abort()
     else if (this.delivery.recording.signal.aborted) this.#moveTo("ending")
     return true
   }
 
-  protected noteEntry(state: "waiting" | "running"): void {
+  #noteEntry(state: "waiting" | "running"): void {
     if (this.#moveTo(state)) this.attempt?.onEntered(state)
   }
 
   // Creates the stream, and enters the log. Without a writer, the answer is not stored.
   async #open(earlier: LocalRun[]): Promise<Writer | undefined> {
     const { attempt } = this
-    this.writer = this.createStream()
-    this.writer.catch(noop)
+    this.#writer = this.#createStream()
+    this.#writer.catch(noop)
     try {
-      if (earlier.length) await this.waitForEarlier(earlier, this.writer)
-      await this.enter()
-      return await this.writer
+      if (earlier.length) await this.#waitForEarlier(earlier)
+      await this.#enter()
+      return await this.#writer
     } catch (error) {
-      if ((attempt?.taken || this.#state === "waiting") && attempt?.leaveAfter(error)) return this.writer
-      await this.writer.then((writer) => this.#giveUp(writer), noop)
-      if (isBlocked(error)) this.refuse("blocked")
+      if ((attempt?.taken || this.#state === "waiting") && attempt?.leaveAfter(error)) return this.#writer
+      await this.#writer.then((writer) => this.#giveUp(writer), noop)
+      if (isBlocked(error)) this.#refuse("blocked")
       else if (error instanceof TakenError) await this.#yieldTo(error.by)
       else if (error instanceof ConflictError && (await this.#hasEarlyStop())) this.delivery.recording.stop()
-      else this.throwFailure(error)
+      else throw error
     }
   }
 
-  protected createStream(): Promise<Writer> {
-    const { mainstem, options, runs } = this.chat
+  #createStream(): Promise<Writer> {
+    const { mainstem, options, runs } = this.#chat
     const { attempt, overlap } = this.#options
     const put = (settings: CreateOptions & LeaseOptions) =>
-      this.turn.isNamed ? runs.createOnce(this.id, settings) : mainstem.writer(this.name, settings)
+      this.#turn.isNamed ? runs.createOnce(this.id, settings) : mainstem.writer(this.name, settings)
     if (!attempt) return put({ ...ttlOf(options), leaseSeconds: options.leaseSeconds, will })
     // The constructor of the delivery is still running.
-    const open = () => attempt.open({ chat: this.chat, turn: this.turn, overlap, delivery: this.delivery }, put)
+    const open = () => attempt.open({ chat: this.#chat, turn: this.#turn, overlap, delivery: this.delivery }, put)
     return Promise.resolve().then(open)
   }
 
   /** The requests of one client enter the log in their order, also after an outage. */
-  protected async waitForEarlier(earlier: LocalRun[], created: Promise<unknown> | undefined): Promise<void> {
-    await created // The user waits, so the request must fail soon.
+  async #waitForEarlier(earlier: LocalRun[]): Promise<void> {
+    await this.#writer // The user waits, so the request must fail soon.
     await within(answerTimes.orderMs, Promise.allSettled(earlier.map((run) => run.logged())))
     await settleAll(earlier)
   }
 
-  protected throwFailure(error: unknown): never {
-    throw error
-  }
-
   // For a run that the tab has named, `createOnce` finds such a stop.
   async #hasEarlyStop(): Promise<boolean> {
-    return !this.turn.isNamed && !!(await this.chat.runs.findStop(this.id))
+    return !this.#turn.isNamed && !!(await this.#chat.runs.findStop(this.id))
   }
 
   async #giveUp(writer: Writer): Promise<void> {
     const failed = writer.fail().catch(noop)
-    if (!this.turn.isNamed || this.#state !== "entering") return
-    const freed = failed.then(() => this.chat.runs.free(this.id))
+    if (!this.#turn.isNamed || this.#state !== "entering") return
+    const freed = failed.then(() => this.#chat.runs.free(this.id))
     await within(times.patienceMs, freed)
   }
 
   async #yieldTo(first: "stop" | "request"): Promise<void> {
-    if (first === "request") return this.refuse("repeated")
-    const refusal = await this.turn.enterStopped()
-    if (refusal) return this.refuse(refusal)
+    if (first === "request") return this.#refuse("repeated")
+    const refusal = await this.#turn.enterStopped()
+    if (refusal) return this.#refuse(refusal)
     this.delivery.recording.stop()
-    this.noteEntry("running") // This leads on to "ending".
+    this.#noteEntry("running") // This leads on to "ending".
   }
 
-  protected async enter(): Promise<void> {
-    const { chat, turn, writer } = this
+  async #enter(): Promise<void> {
+    const [chat, turn, writer] = [this.#chat, this.#turn, this.#writer]
     let entrance
     while ((entrance = await turn.enter(writer)) === "waiting") {
-      this.noteEntry("waiting")
+      this.#noteEntry("waiting")
       // No change of the log shows that a writer has died.
       await chat.waitForChange(turn.offset, times.beatMs, this.attempt?.left)
       if (this.attempt?.state === "left") return
@@ -287,14 +279,14 @@ export class Run implements LocalRun {
     // If the tab already has the ID, a stop or a deletion can have preceded the entry.
     const stop = entrance === "running" && this.#state !== "entering" && (await chat.runs.findStop(this.id))
     if (entrance === "deleted" || stop === "deleted" || this.refusal === "deleted") {
-      this.refuse("deleted")
+      this.#refuse("deleted")
       await turn.undo()
-    } else if (entrance !== "running") this.refuse(entrance)
+    } else if (entrance !== "running") this.#refuse(entrance)
     else if (stop) this.delivery.recording.stop()
-    if (!this.refusal) this.noteEntry("running")
+    if (!this.refusal) this.#noteEntry("running")
   }
 
-  protected refuse(refusal: Refusal): void {
+  #refuse(refusal: Refusal): void {
     this.refusal = refusal
     if (refusal === "deleted") this.stop()
     this.#moveTo("refused")
@@ -308,17 +300,17 @@ export class Run implements LocalRun {
   async #generate(generate: Generate): Promise<Puller<UIMessageChunk>> {
     // With `storedOnly`, and after a repetition of its request, a tab reads only the stream of the run.
     const errorText = errorTextOf(this.refusal)
-    if (errorText && (this.#options.storedOnly || this.turn.isNamed || this.attempt))
+    if (errorText && (this.#options.storedOnly || this.#turn.isNamed || this.attempt))
       return sourceOf([{ type: "error", errorText }])
-    if (!this.isCurrent) return sourceOf(this.turn.earlierAnswer ?? [])
+    if (!this.isCurrent) return sourceOf(this.#turn.earlierAnswer ?? [])
     const { attempt, data } = this.#options
     const { recording } = this.delivery
     return callModel(generate, {
-      chat: this.chat,
-      turn: this.turn,
+      chat: this.#chat,
+      turn: this.#turn,
       steering: this.#steering,
       late: this.#late,
-      pass: { isLogged: () => recording.opened.catch(noop).then(() => this.isRunning), signal: this.modelEnd.signal },
+      pass: { isLogged: () => recording.opened.catch(noop).then(() => this.isRunning), signal: this.#modelEnd.signal },
       recording,
       attempt,
       data,
@@ -329,11 +321,11 @@ export class Run implements LocalRun {
 
   async #pipe(source: Puller<UIMessageChunk>): Promise<void> {
     const convert = (chunk: UIMessageChunk) => {
-      if (chunk.type === "start") return this.turn.withMessageId(chunk)
+      if (chunk.type === "start") return this.#turn.withMessageId(chunk)
       if (chunk.type === "steering-message") return this.#steering.withReferences(chunk)
       const timeout = timeoutOf(chunk)
       if (timeout && !this.delivery.recording.signal.aborted) {
-        report(timeout, this.chat.options)
+        report(timeout, this.#chat.options)
         return timeoutChunk
       }
       return { ...chunk } // A source can reuse its object while the chunk waits for the user.
@@ -348,31 +340,31 @@ export class Run implements LocalRun {
   }
 
   async #end(closed: Promise<void>): Promise<void> {
-    const { options, runs } = this.chat
+    const { options, runs } = this.#chat
     const { recording } = this.delivery
     this.#moveTo("ending")
     let lacksEnd = false
     try {
       await closed
       if (this.attempt?.state === "left") return
-      if (recording.isDeleted && this.turn.hasCreatedLog && !this.refusal) {
+      if (recording.isDeleted && this.#turn.hasCreatedLog && !this.refusal) {
         // The deletion of the chat has come between the creation of the stream and that of the log.
         this.refusal = "deleted"
-        await this.turn.undo()
+        await this.#turn.undo()
       }
-      if (this.turn.isLogged && lacksRoom(recording.failure)) {
+      if (this.#turn.isLogged && lacksRoom(recording.failure)) {
         // Without room for the will, the stream is still open. The next user message would close it as a stopped one.
         await runs.close(this.id, this.#outcome === "stopped" && !this.#options.storedOnly ? "stopped" : "failed")
       }
       if (!this.refusal) await this.#addEndWithResults(this.#outcome ?? "finished")
     } catch (error) {
       lacksEnd = isOutage(error)
-      if (this.turn.isLogged && lacksRoom(error)) await runs.keep(this.id, this.chat.logName).catch(noop)
+      if (this.#turn.isLogged && lacksRoom(error)) await runs.keep(this.id, this.#chat.logName).catch(noop)
       const isReported = lacksRoom(error) && lacksRoom(recording.failure)
       if (!isReported && !isBlocked(error)) report(error, options)
     } finally {
       this.#moveTo("ended")
-      removeRun(this.chat, this)
+      removeRun(this.#chat, this)
       if (this.attempt) await this.attempt.end(lacksEnd)
       this.#steps.ended.resolve()
       this.#steps.done.resolve()
@@ -381,19 +373,19 @@ export class Run implements LocalRun {
 
   // The log gets the end at once, and again when a tool that goes on has its result.
   async #addEndWithResults(outcome: Outcome): Promise<void> {
-    const { events, isLogged } = this.turn
+    const { events, isLogged } = this.#turn
     const late = this.#late.state
     events.late = late
-    await this.addEnd(outcome)
+    await this.#addEnd(outcome)
     if (!late.isRunning || !isLogged || !events.endOf(outcome).running) return
     this.#steps.ended.resolve()
     events.late = await this.#late.settle()
-    await this.addEnd(outcome, true)
+    await this.#addEnd(outcome, true)
   }
 
   /** `isLater`: the chat can have changed since this run has last seen it. */
-  protected async addEnd(outcome: Outcome, isLater = false): Promise<void> {
-    const { turn } = this
+  async #addEnd(outcome: Outcome, isLater = false): Promise<void> {
+    const turn = this.#turn
     if (!turn.isLogged) return
     const { signal, failure } = this.delivery.recording
     const isGone = isLater || this.#isGone || this.delivery.recording.isGone
@@ -406,7 +398,7 @@ export class Run implements LocalRun {
   // this loop then looks for one. It also ends a silent model.
   async #watch(signal: AbortSignal): Promise<void> {
     const { recording } = this.delivery
-    const { mainstem, logName, options, ttlSeconds } = this.chat
+    const { mainstem, logName, options, ttlSeconds } = this.#chat
     const ruleTtlSeconds = answerTimes.ruleTtlMs / 1000
     const shortest = Math.min(ttlOf(options).ttlSeconds ?? ruleTtlSeconds, ttlSeconds ?? ruleTtlSeconds, 3600)
     const renewMs = (shortest * 1000) / 4
@@ -422,19 +414,19 @@ export class Run implements LocalRun {
   }
 
   #endIfSilent(): void {
-    const { silenceSeconds } = this.chat.options
+    const { silenceSeconds = defaults.silenceSeconds } = this.#chat.options
     const now = this.delivery.recording.activeMs
     if (!silenceSeconds || now - (this.#heardAt ?? now) < silenceSeconds * 1000) return
     const text = `The model has sent nothing for ${silenceSeconds} seconds.`
-    report(new Error(`${text} If one of its tools takes this long, raise silenceSeconds.`), this.chat.options)
+    report(new Error(`${text} If one of its tools takes this long, raise silenceSeconds.`), this.#chat.options)
     this.#fail({ type: "error", errorText: `${text} Ask again.` })
   }
 
   async #findsStop(signal: AbortSignal): Promise<boolean> {
-    const stop = await this.chat.runs.findStop(this.id, signal)
-    if (!this.turn.isLogged) return stop === "stopped"
+    const stop = await this.#chat.runs.findStop(this.id, signal)
+    if (!this.#turn.isLogged) return stop === "stopped"
     if (stop === "stopped") return true
-    this.#isGone = stop === "deleted" || (await this.chat.lastRunId()) !== this.id
+    this.#isGone = stop === "deleted" || (await this.#chat.lastRunId()) !== this.id
     return this.#isGone
   }
 }

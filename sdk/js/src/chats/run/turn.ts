@@ -5,14 +5,11 @@
 // delete this log. Any other run whose stream is gone reads the log before it sends its `end`, so that no text of a
 // deleted chat reaches the nodes.
 import type { UIMessage, UIMessageChunk } from "ai"
-import { report } from "../../adapters/shared.ts"
 import { GoneError, ignore, NotFoundError } from "../../errors.ts"
 import { answerTimes, times } from "../../times.ts"
-import type { Puller } from "../../writer.ts"
 import type { Outcome, Step } from "../format/entries.ts"
 import { Events } from "../format/events.ts"
 import { chunksOfEvents } from "../format/formats.ts"
-import { build } from "../format/messages.ts"
 import type { Overlap } from "../format/options.ts"
 import type { Kept } from "../format/progress.ts"
 import { abortChunk, format, type Job, will } from "../format/records.ts"
@@ -28,7 +25,6 @@ import {
   dropWaiting,
   isSame,
   lastEnd,
-  type Node,
   nodesFrom,
   takeWaiting,
   waitingEntries,
@@ -39,7 +35,6 @@ import { placeUnfinished } from "../store/continuation.ts"
 import { addMessages } from "../store/history.ts"
 import { addEnd } from "../store/run-streams.ts"
 import { stopReplaced } from "./local-runs.ts"
-import { withStart } from "./sources.ts"
 
 /** What the earlier attempts at a run have stored. */
 export interface Taken {
@@ -56,10 +51,10 @@ interface OfAttempt {
 
 export type Entrance = "running" | "waiting" | Refusal
 
-export type StartChunk = Extract<UIMessageChunk, { type: "start" }>
+type StartChunk = Extract<UIMessageChunk, { type: "start" }>
 
 /** The number of the last messages among which a request looks for its own. */
-export const recentMessages = 16
+const recentMessages = 16
 const notedLengthMax = 16 * 1024
 
 export class Turn {
@@ -69,11 +64,9 @@ export class Turn {
   context: Context | undefined
   /** The answer that the log has for a repeated request, if its stream had expired. */
   earlierAnswer: UIMessageChunk[] | undefined
-  /** The request has an approval that no run of the chat has asked for, so the browser can have invented it. */
-  trustsApproval: boolean
   /** The end of the log that a try to enter has last seen. */
   offset: string | undefined
-  protected readonly chat: Chat
+  readonly #chat: Chat
   readonly #overlap: Overlap
   readonly #events = new Events()
   // The chunks that `#events` lacks. A token alone finds the caches of the CPU cold, and costs several times as much.
@@ -94,11 +87,10 @@ export class Turn {
   constructor(chat: Chat, request: ChatRequest, overlap: Overlap, attempt?: OfAttempt) {
     this.#attempt = attempt
     this.id = attempt?.taken?.runId ?? request.mainstem?.answerId ?? crypto.randomUUID()
-    this.chat = chat
+    this.#chat = chat
     this.request = request
     this.#overlap = isNewUserMessage(request) ? overlap : "replace"
     this.#messageId = this.continues
-    this.trustsApproval = chat.options.context !== "store" && hasApproval(request)
     this.events.attempts = attempt?.number ?? 1
     const { events = [], inPlace = [] } = attempt?.taken?.kept ?? {}
     for (const event of [...events, ...inPlace]) this.events.add(event)
@@ -151,11 +143,6 @@ export class Turn {
     return this.isLogged && this.offset === undefined
   }
 
-  /** Returns a source that begins with the chunk start. Without it, the tab would choose its own ID for the answer. */
-  withStart(source: Puller<UIMessageChunk>): Puller<UIMessageChunk> {
-    return withStart(source)
-  }
-
   /** The answer keeps its first ID. With a second one, the tab would show its beginning twice. */
   withMessageId(start: StartChunk): StartChunk {
     this.#messageId ??= start.messageId ?? this.id
@@ -173,14 +160,14 @@ export class Turn {
   async enter(created: Promise<unknown>): Promise<Entrance> {
     let entrance
     while ((entrance = await this.#tryToEnter(created)) === "early")
-      await this.chat.waitForChange(this.offset, times.beatMs)
+      await this.#chat.waitForChange(this.offset, times.beatMs)
     return entrance
   }
 
   // "early": the model would miss a result of the last run.
   async #tryToEnter(created: Promise<unknown>): Promise<Entrance | "early"> {
-    const { log, entrance } = await this.chat.change(async (log) => {
-      const isDeleted = this.isDeleted(log)
+    const { log, entrance } = await this.#chat.change(async (log) => {
+      const isDeleted = this.#isDeleted(log)
       this.offset = log.offset ?? this.offset
       this.#hasFoundChat ||= log.hasChat
       await created
@@ -197,7 +184,7 @@ export class Turn {
       if (log.state.run?.id === this.id) return { log, entrance: "running" as const }
       const rollBack = log.mark()
       const { head } = log.state
-      const entrance = await this.addRun(log)
+      const entrance = await this.#addRun(log)
       if (entrance === "running" && (await this.#awaitsResult(log, head))) {
         rollBack()
         return { log, entrance: "early" as const }
@@ -212,26 +199,26 @@ export class Turn {
 
   /** Adds a request whose stop was first, with an empty answer. It stops no other run. */
   async enterStopped(): Promise<Refusal | undefined> {
-    return this.chat.change(async (log) => {
+    return this.#chat.change(async (log) => {
       if (await findRun(log, this.request, this.id)) return "repeated"
-      const isIdle = await this.chat.runs.end(log)
+      const isIdle = await this.#chat.runs.end(log)
       if (isNewUserMessage(this.request) && (!isIdle || log.state.waiting)) {
-        await checkRoomToWait(log, this.request.messages.at(-1)!, pageBytesOf(this.chat.options))
-        return void (await addMessages(this.chat, log, this.request.messages.slice(-1)))
+        await checkRoomToWait(log, this.request.messages.at(-1)!, pageBytesOf(this.#chat.options))
+        return void (await addMessages(this.#chat, log, this.request.messages.slice(-1)))
       }
       const placement = isIdle ? await this.#place(log) : "stale"
       if (placement !== "placed") return placement
       const events = new Events()
       events.add(abortChunk)
-      await this.addStart(log)
+      await this.#addStart(log)
       await addEnd(log, events, "stopped")
     })
   }
 
   /** Removes what this run has created after the deletion of the chat. */
   async undo(): Promise<void> {
-    const { mainstem, logName, runs } = this.chat
-    if (this.hasCreatedLog && (await this.chat.lastRunId()) === this.id) await mainstem.delete(logName)
+    const { mainstem, logName, runs } = this.#chat
+    if (this.hasCreatedLog && (await this.#chat.lastRunId()) === this.id) await mainstem.delete(logName)
     await mainstem.delete(runs.nameOf(this.id))
   }
 
@@ -245,18 +232,18 @@ export class Turn {
 
   /** The same with the events of the stream, if it is closed. Without an outcome, the stream decides. */
   async endAsStored(outcome: Outcome | undefined, mayBeDeleted: boolean): Promise<void> {
-    const stored = await this.chat.runs.read(this.id)
+    const stored = await this.#chat.runs.read(this.id)
     if (!stored.outcome) return
     stored.events.late = this.events.late
     await this.#end(stored.events, outcome ?? stored.outcome, mayBeDeleted || stored.outcome === "lost")
   }
 
   /** Reports whether the log has gone since the last try to enter. The request would bring the chat back. */
-  isDeleted(log: Log): boolean {
+  #isDeleted(log: Log): boolean {
     return this.#hasFoundChat && log.offset === undefined
   }
 
-  async addStart(log: Log): Promise<void> {
+  async #addStart(log: Log): Promise<void> {
     await openingOf(log)
     const isVersion = (!!this.request.mainstem && this.request.trigger === "regenerate-message") || undefined
     const start = {
@@ -271,7 +258,7 @@ export class Turn {
     log.state.run = { id: this.id, entry }
   }
 
-  async addEnd(log: Log, events: Events, outcome: Outcome): Promise<void> {
+  async #addEnd(log: Log, events: Events, outcome: Outcome): Promise<void> {
     if (log.state.run!.entry !== undefined) return addEnd(log, events, outcome)
     // A reader has taken the end from the stream, which can lack tokens that the user has got.
     const { end, added = [] } = (await lastEnd(log, log.state.head)) ?? {}
@@ -285,12 +272,12 @@ export class Turn {
   }
 
   /** Adds the messages of the request and the start of its run, unless the request has to wait or is refused. */
-  protected async addRun(log: Log): Promise<Entrance> {
+  async #addRun(log: Log): Promise<Entrance> {
     this.context = undefined
     const entrance = await this.#addMessages(log)
     if (entrance !== "running") return entrance
-    this.context ??= await this.#contextOf(log)
-    await this.addStart(log)
+    this.context ??= await Context.ofStore(this.#chat, log)
+    await this.#addStart(log)
     return entrance
   }
 
@@ -306,13 +293,13 @@ export class Turn {
   }
 
   async #end(events: Events, outcome: Outcome, mayBeDeleted: boolean): Promise<void> {
-    const end = (log: Log) => (log.state.run?.id === this.id ? this.addEnd(log, events, outcome) : undefined)
-    await this.chat.change(end, mayBeDeleted ? undefined : this.#log).catch(ignore(NotFoundError))
+    const end = (log: Log) => (log.state.run?.id === this.id ? this.#addEnd(log, events, outcome) : undefined)
+    await this.#chat.change(end, mayBeDeleted ? undefined : this.#log).catch(ignore(NotFoundError))
   }
 
-  // `head` is that of the stored log. With the context of the browser, the model would not get the result anyway.
+  // `head` is that of the stored log.
   async #awaitsResult(log: Log, head: number | undefined): Promise<boolean> {
-    if (this.chat.options.context !== "store" || head === undefined) return false
+    if (head === undefined) return false
     const end = log.added.findLast(({ type }) => type === "end") ?? (await lastEnd(log, head))?.end
     if (end?.type !== "end" || !end.running) return false
     this.#toolSeenAt ??= performance.now()
@@ -323,7 +310,7 @@ export class Turn {
   async #findTaken(log: Log): Promise<Entrance | undefined> {
     const { run, waiting } = log.state
     if (run?.id === this.id && run.entry !== undefined) {
-      this.context = await Context.ofStore(this.chat, log)
+      this.context = await Context.ofStore(this.#chat, log)
       return "running"
     }
     const message = this.request.messages.at(-1)
@@ -334,7 +321,7 @@ export class Turn {
   }
 
   async #addMessages(log: Log): Promise<Entrance> {
-    const { runs } = this.chat
+    const { runs } = this.#chat
     // It stops no run, because another tab can have continued the answer first.
     if (continuesUnfinished(this.request)) {
       const placement = (await runs.end(log)) ? await this.#place(log) : "stale"
@@ -355,12 +342,13 @@ export class Turn {
     if (isRefused) return placement
     // The run that has asked for an approval can still be running other tools.
     if (!isIdle && hasApproval(this.request)) return "waiting"
-    if (!isIdle || unrecorded) await stopReplaced(this.chat, last!)
+    if (!isIdle || unrecorded) await stopReplaced(this.#chat, last!)
     return isIdle ? "running" : this.#addMessages(log)
   }
 
   #place(log: Log): Promise<Placement> {
-    const { chat, request } = this
+    const { request } = this
+    const chat = this.#chat
     return continuesUnfinished(request) ? placeUnfinished(chat, log, request) : place(log, request, chat.options)
   }
 
@@ -383,7 +371,7 @@ export class Turn {
   // move this message and those before it to the branch, and add this run with its end.
   async #wait(log: Log, asks: "wait" | "steer"): Promise<Entrance | undefined> {
     const message = this.request.messages.at(-1)!
-    const isIdle = await this.chat.runs.end(log)
+    const isIdle = await this.#chat.runs.end(log)
     const undecided = isIdle ? await behindApproval(log) : []
     const asksNow = ({ id, asks }: { id: string; asks?: string }) => !!asks && !undecided.includes(id)
     if (undecided.includes(message.id)) {
@@ -396,7 +384,7 @@ export class Turn {
       if (this.#hasWaited) return "late"
       if (isIdle && !log.state.waiting?.some(asksNow)) return undefined
       if (await hasRecent(log, message)) return undefined
-      await checkRoomToWait(log, message, pageBytesOf(this.chat.options))
+      await checkRoomToWait(log, message, pageBytesOf(this.#chat.options))
       addWaiting(log, message, asks)
       if (this.#attempt) log.state.waiting!.at(-1)!.run = this.id
     }
@@ -410,19 +398,8 @@ export class Turn {
     const [own] = await waitingEntries(log, log.state.waiting!.slice(0, 1))
     dropWaiting(log, [message.id])
     log.extend({ type: "message", message, time: own?.time })
-    this.context = await Context.ofStore(this.chat, log)
+    this.context = await Context.ofStore(this.#chat, log)
     return "running"
-  }
-
-  async #contextOf(log: Log): Promise<Context> {
-    if (this.chat.options.context === "store") return Context.ofStore(this.chat, log)
-    // An approved call runs with the name and input of the log, whatever the browser has sent. The browser also lacks
-    // what the answer has gained while the approval was waiting.
-    const node = hasApproval(this.request) ? await findNode(log, this.continues!) : undefined
-    if (node) this.trustsApproval = node.steps.some(({ type }) => type === "message")
-    const stored = node && (await build(node.id, node.steps, (error) => report(error, this.chat.options)))
-    const { messages } = this.request
-    return Context.ofBrowser(this.chat, log, stored ? [...messages.slice(0, -1), stored] : messages)
   }
 }
 
@@ -442,8 +419,4 @@ async function hasRecent(log: Log, message: UIMessage): Promise<boolean> {
     if (++count >= recentMessages) break
   }
   return false
-}
-
-async function findNode(log: Log, id: string): Promise<Node | undefined> {
-  for await (const node of nodesFrom(log, log.state.head)) if (node.id === id) return node
 }

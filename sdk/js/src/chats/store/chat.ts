@@ -1,5 +1,5 @@
 // The streams of one chat: the atomic change of its log, the reads, and the search for the run that a stop means.
-import { inBackground, report, ttlOf, unlessRefused } from "../../adapters/shared.ts"
+import { inBackground, report, unlessRefused } from "../../adapters/shared.ts"
 import { errorOf, GoneError, ignore, InvalidRequestError, NotFoundError, UnavailableError } from "../../errors.ts"
 import type { DeleteOptions, Mainstem } from "../../mainstem.ts"
 import { path } from "../../names.ts"
@@ -8,8 +8,8 @@ import { answerTimes, backoffMs, times } from "../../times.ts"
 import type { ChatsOptions } from "../format/options.ts"
 import { isDamage, Log } from "../log/log.ts"
 import { addTitle, labelsOf } from "../log/summary.ts"
-import { importOldFormat } from "./compat/old-format.ts"
-import { keepTime } from "./compat/old-times.ts"
+import { importOldFormat } from "./stored/old-format.ts"
+import { keepTime } from "./stored/old-times.ts"
 import { Files } from "./files.ts"
 import { RunStreams } from "./run-streams.ts"
 import { reclaimSpareFiles } from "./spare-files.ts"
@@ -21,10 +21,8 @@ const triesMax = 100
 interface LoadOptions {
   /** The number of the last entries that the first request reads. */
   entries?: number
-  /** The stream of 0ad1fcd that has what the caller needs. Default: the history, or without one the list of runs. */
+  /** The stream of 0ad1fcd that has what the caller needs. Default: the history. */
   oldStream?: "messages" | "answers"
-  /** Looks for this stream although the log has imported nothing. A read otherwise does so only without a log. */
-  expectsOld?: boolean
 }
 
 /** The streams of one chat. */
@@ -53,16 +51,9 @@ export class Chat {
     this.runs = new RunStreams(mainstem, `${this.folder}answers/`)
   }
 
-  /** Returns the same chat with further options. */
-  with(options: ChatsOptions): Chat {
-    return new Chat(this.mainstem, this.prefix, this.id, { ...this.options, ...options })
-  }
-
   /** The TTL of the log, unless it is left to the rules. */
   get ttlSeconds(): number | undefined {
-    const { history } = this.options
-    if (!history) return ttlOf(this.options).ttlSeconds
-    return history === true ? undefined : history.ttlSeconds
+    return this.options.history?.ttlSeconds
   }
 
   /**
@@ -72,7 +63,7 @@ export class Chat {
   async change<T>(edit: (log: Log) => T | Promise<T>, known?: Log): Promise<T> {
     let partialAt: string | undefined
     for (let tries = 0; tries < triesMax; known = undefined) {
-      const log = known ?? (await this.#load({ expectsOld: true }))
+      const log = known ?? (await this.#load({}))
       const result = await edit(log)
       if (!log.isChanged) return result
       await addTitle(log)
@@ -135,7 +126,7 @@ export class Chat {
       if (id === undefined || answer === undefined || answer === id) return id
       return answer === (await this.#messageIdOf(log, id, entry)) ? id : undefined
     }
-    const id = await this.read(findMeant, { oldStream: "answers", expectsOld: true })
+    const id = await this.read(findMeant, { oldStream: "answers" })
     await ready
     if (id !== undefined) await this.runs.stop(id)
     else if (answer !== undefined) await this.runs.stopEarly(answer)
@@ -150,11 +141,9 @@ export class Chat {
     await this.mainstem.deletePrefix(this.folder, options)
   }
 
-  async #load({ entries = tailEntries, oldStream, expectsOld }: LoadOptions): Promise<Log> {
-    const oldName = this.folder + (oldStream ?? (this.options.history ? "messages" : "answers"))
-    const findOld = () => this.mainstem.info(oldName)
-    const [log, old] = await Promise.all([Log.read(this.mainstem, this.logName, entries), expectsOld && findOld()])
-    const hasOldStreams = log.state.imported || (expectsOld ? old : !log.offset && (await findOld()))
+  async #load({ entries = tailEntries, oldStream = "messages" }: LoadOptions): Promise<Log> {
+    const log = await Log.read(this.mainstem, this.logName, entries)
+    const hasOldStreams = log.state.imported || (!log.offset && (await this.mainstem.info(this.folder + oldStream)))
     if (hasOldStreams) await importOldFormat(this, log)
     if (log.state.files && this.files.isDue) inBackground(this.files.renew(), this.options)
     return log
@@ -167,9 +156,8 @@ export class Chat {
   }
 
   async #commit(log: Log): Promise<boolean> {
-    const { history } = this.options
-    if (!history && !log.offset && this.ttlSeconds !== undefined) log.state.temporary = true
-    if (history && log.state.temporary) {
+    // The log of a chat without a history has had the TTL of its runs.
+    if (log.state.temporary) {
       const headers = { "Stream-TTL": `${this.ttlSeconds ?? "none"}` }
       const response = await this.mainstem.fetch(this.mainstem.url(this.logName), { method: "PATCH", headers })
       if (!response.ok) ignore(NotFoundError)(await errorOf(response, `PATCH ${this.logName}`))
@@ -177,11 +165,11 @@ export class Chat {
     }
     const { head, time, timeRun, run } = log.state
     const isOfEarlierRelease = head !== undefined && !(time && timeRun === run?.id)
-    if (history && isOfEarlierRelease) await keepTime(log, this.mainstem, this.folder)
+    if (isOfEarlierRelease) await keepTime(log, this.mainstem, this.folder)
     // The files come first, so that no crash leaves a reference to one that expires.
     const hasFiles = await this.files.keep(log.added)
     if (hasFiles) log.state.files = true
-    const isStored = await log.commit(this.ttlSeconds, history ? await labelsOf(log) : undefined)
+    const isStored = await log.commit(this.ttlSeconds, await labelsOf(log))
     if (isStored && hasFiles) inBackground(this.files.renew(), this.options)
     return isStored
   }

@@ -1,6 +1,5 @@
-// The messages for a model. With the context of the store, these are the system notes at the start of the chat, and a
-// window of its last turns. Providers cache the beginning of a prompt, so the window does not slide. It grows to its
-// limit, and then drops a third at once. With the context of the browser, only `loadOlder` adds messages.
+// The messages for a model: the system notes at the start of the chat, and a window of its last turns. Providers cache
+// the beginning of a prompt, so the window does not slide. It grows to its limit, and then drops a third at once.
 //
 // A model gets at most N user messages with their answers from the log, by default 50. Let M be N − ⌈N/3⌉ + 1, which is
 // 34 by default. If the branch has more than N user messages, choose the start of the model's messages as follows:
@@ -18,11 +17,10 @@ import { withoutCutReferences } from "../format/cut-step.ts"
 import { endsAtLimit } from "../format/endings.ts"
 import type { Step } from "../format/entries.ts"
 import { typeOf } from "../format/fields.ts"
-import { isRestricted } from "../format/input/permitted.ts"
 import { build, settleEarlierTools } from "../format/messages.ts"
-import { sizeOf } from "../format/sizes.ts"
+import { pageBytesOf, sizeOf } from "../format/sizes.ts"
 import type { Log, State } from "../log/log.ts"
-import { deletedIds, isSame, type Node, nodesFrom } from "../log/tree.ts"
+import { deletedIds, type Node, nodesFrom } from "../log/tree.ts"
 import type { Chat } from "./chat.ts"
 import { messagesPerTurnMax, Room, wholeTurnsIn } from "./history.ts"
 
@@ -42,25 +40,20 @@ export class Context {
   readonly #chat: Chat
   #notes: UIMessage[] = []
   #window: UIMessage[]
-  // The older messages are on the branch that ends with `leaf`. With `before`, they precede the message with this ID.
-  #older: { leaf?: number | undefined; before?: string | undefined } = {}
+  // The older messages are on the branch that ends with this entry.
+  #olderLeaf: number | undefined
 
-  /** Without the log, the model gets just these messages, and `hasOlder` is false. */
   constructor(chat: Chat, messages: UIMessage[]) {
     this.#chat = chat
     this.#window = messages
   }
 
-  /**
-   * Returns the last turns of the current branch. With the context of the browser, they are for a user message that has
-   * waited.
-   */
+  /** Returns the last turns of the current branch. */
   static async ofStore(chat: Chat, log: Log): Promise<Context> {
     const limit = Math.ceil(chat.options.contextTurns ?? defaultTurns)
-    const bytes = chat.options.maxContextBytes ?? Infinity
+    const bytes = pageBytesOf(chat.options)
     const { nodes, isCut } = await lastTurns(shownNodes(log, log.state.head), limit, bytes)
-    const isStable = chat.options.context === "store"
-    const kept = !isStable ? upToUserMessage(nodes, limit) : isCut ? stablePart(nodes, limit, bytes) : nodes
+    const kept = isCut ? stablePart(nodes, limit, bytes) : nodes
     const messages = await messagesOfNodes(chat, kept)
     // A continued answer without a finished step begins again.
     if (messages.at(-1)?.role === "assistant" && !messages.at(-1)!.parts.length) messages.pop()
@@ -69,27 +62,9 @@ export class Context {
     context.endsAtLimit = endsAtLimit(kept[0]?.steps ?? [])
     if (!isCut && kept.length === nodes.length) return context
     context.hasOlder = true
-    context.#older = { leaf: kept.at(-1)!.parent }
-    if (!isStable) return context
+    context.#olderLeaf = kept.at(-1)!.parent
     context.start = kept.at(-1)!.first
     context.#notes = await context.#missingNotes(log)
-    return context
-  }
-
-  /** Returns the messages of a browser, whose last one the log has. After a reload, a tab has only the last turns. */
-  static async ofBrowser(chat: Chat, log: Log, given: UIMessage[]): Promise<Context> {
-    const messages = await withStoredParts(log, given, chat.options.fileUrls)
-    const ownNotes = messages.findIndex(({ role }) => role !== "system")
-    const context = new Context(chat, messages.slice(ownNotes))
-    const userIds = messages.filter(({ role }) => role === "user").map(({ id }) => id)
-    const { question: firstId } = await openingOf(log)
-    context.#notes = messages.slice(0, ownNotes)
-    context.#older = { leaf: log.state.head, before: userIds[0] ?? messages.at(-1)!.id }
-    if (firstId === undefined || !userIds.includes(firstId)) {
-      const isCertain = firstId !== undefined && !(await deletedIds(log)).has(firstId)
-      context.hasOlder = isCertain || (await lastTurns(context.#olderNodes(log), 0)).isCut
-    }
-    context.hasOlder ||= (await context.#missingNotes(log)).length > 0
     return context
   }
 
@@ -102,13 +77,13 @@ export class Context {
     if (!(limit >= 1)) throw new InvalidRequestError("limit is invalid. Pass a number of at least 1.")
     if (!this.hasOlder) return
     const window = this.#window
-    const bytes = this.#chat.options.maxContextBytes
+    const bytes = pageBytesOf(this.#chat.options)
     await this.#chat.read(async (log) => {
       const { nodes, isCut } = await lastTurns(this.#olderNodes(log), Math.ceil(limit), bytes)
       const older = await messagesOfNodes(this.#chat, nodes)
       if (this.#window !== window) return // A concurrent call has loaded them.
       this.#window = [...older, ...window]
-      this.#older = { leaf: nodes.at(-1)?.parent }
+      this.#olderLeaf = nodes.at(-1)?.parent
       this.hasOlder = isCut
     })
   }
@@ -129,11 +104,9 @@ export class Context {
   async *#olderNodes(log: Log): AsyncGenerator<Node, void> {
     const deleted = await deletedIds(log)
     const present = this.#ids()
-    let { before } = this.#older
     // The log of a deleted chat can be shorter.
-    for await (const node of nodesFrom(log, this.#older.leaf! < log.length ? this.#older.leaf : undefined)) {
-      if (before === undefined && !deleted.has(node.id) && !present.has(node.id)) yield node
-      if (node.id === before) before = undefined
+    for await (const node of nodesFrom(log, this.#olderLeaf! < log.length ? this.#olderLeaf : undefined)) {
+      if (!deleted.has(node.id) && !present.has(node.id)) yield node
     }
   }
 
@@ -158,25 +131,6 @@ export async function openingOf(log: Log): Promise<NonNullable<State["opening"]>
   return log.state.opening
 }
 
-// A tab's copy of a message of the server has lost what a browser may not send. Other requests need no read.
-async function withStoredParts(log: Log, given: UIMessage[], fileUrls?: readonly string[]): Promise<UIMessage[]> {
-  const indexes = new Map(given.flatMap((message, i) => (isRestricted(message) ? [[message.id, i] as const] : [])))
-  if (!indexes.size) return given
-  const messages = [...given]
-  for await (const node of shownNodes(log, log.state.head)) {
-    const index = indexes.get(node.id)
-    if (index === undefined) continue
-    const message = given[index]!
-    const [first] = node.steps
-    if (first?.type === "message" && isSame(node, message, fileUrls)) {
-      messages[index] = { ...message, parts: first.message.parts }
-    }
-    indexes.delete(node.id)
-    if (!indexes.size) break
-  }
-  return messages
-}
-
 async function* shownNodes(log: Log, leaf: number | undefined): AsyncGenerator<Node, void> {
   const deleted = await deletedIds(log)
   for await (const node of nodesFrom(log, leaf)) if (!deleted.has(node.id)) yield node
@@ -187,7 +141,7 @@ async function* shownNodes(log: Log, leaf: number | undefined): AsyncGenerator<N
 async function lastTurns(
   source: AsyncIterable<Node>,
   limit: number,
-  bytes = Infinity,
+  bytes: number,
 ): Promise<{ nodes: Node[]; isCut: boolean }> {
   const nodes: Node[] = []
   const room = new Room(bytes)

@@ -14,10 +14,7 @@
 // started. Until the answer has further content, its model also gets a last user message that asks it to go on.
 //
 // A model does not get a continued answer that has no parts. While the new run is in progress, the answer has no
-// outcome. A reader of version 0.3.0 shows the earlier outcome until then.
-//
-// A server of version 0.3.0 ignores `continues` in a request. It refuses the request if the answer has a part, and so
-// repeats no tool. A server of version 0.4.0 refuses it after the finish reason `length`.
+// outcome.
 import type { UIMessage, UIMessageChunk } from "ai"
 import { hasEffect } from "../../adapters/effects.ts"
 import { ignore, NotFoundError } from "../../errors.ts"

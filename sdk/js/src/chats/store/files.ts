@@ -16,7 +16,7 @@ import { times } from "../../times.ts"
 import { inUtf8 } from "../format/input/charsets.ts"
 import { bytesOf, filesOf, hashOf, isFile, referenceOf, replaceFiles } from "../format/file-parts.ts"
 import type { ChatsOptions } from "../format/options.ts"
-import { sizeInPrompt } from "../format/sizes.ts"
+import { pageBytesOf, sizeInPrompt } from "../format/sizes.ts"
 import type { Entry } from "../log/log.ts"
 
 /** The chat that has the files. */
@@ -98,8 +98,10 @@ export class Files {
   }
 
   room(): Room {
-    const { maxContextFileBytes, maxContextBytes = Infinity } = this.#chat.options
-    return new Room(maxContextFileBytes ?? Math.max(Math.min(32 * 2 ** 20, 2 * maxContextBytes), this.bytesMax))
+    const { options } = this.#chat
+    return new Room(
+      options.maxContextFileBytes ?? Math.max(Math.min(32 * 2 ** 20, 2 * pageBytesOf(options)), this.bytesMax),
+    )
   }
 
   /** Throws if a file with this size is too large. */
@@ -333,7 +335,7 @@ export function mediaTypeOf(contentType: string | null | undefined): string {
   return /^\s*([\w.+-]{1,100}\/[\w.+-]{1,100})\s*(;|$)/.exec(contentType ?? "")?.[1]!.toLowerCase() ?? binaryType
 }
 
-function charsetOf(contentType: string | null): string | undefined {
+export function charsetOf(contentType: string | null): string | undefined {
   return /;\s*charset="?([\w.+-]{1,40})"?\s*(;|$)/i.exec(contentType ?? "")?.[1]!.toLowerCase()
 }
 

@@ -25,7 +25,7 @@ import {
 } from "../log/tree.ts"
 import { branchOf, versionsOf } from "../log/versions.ts"
 import type { Chat } from "./chat.ts"
-import { oldCursorOf } from "./compat/old-format.ts"
+import { oldCursorOf } from "./stored/old-format.ts"
 
 /** The options of `chats.history`. */
 export interface PageOptions {

@@ -9,8 +9,8 @@ import type { ChatListPage, ListedChat } from "../format/views.ts"
 import { isDamage } from "../log/log.ts"
 import { labelsOf, summaryOf, timeOf } from "../log/summary.ts"
 import { Chat } from "./chat.ts"
-import { isImported } from "./compat/old-format.ts"
-import { timeOfOldChat } from "./compat/old-times.ts"
+import { isImported } from "./stored/old-format.ts"
+import { timeOfOldChat } from "./stored/old-times.ts"
 import { fileLabel } from "./files.ts"
 import { Polls } from "./polls.ts"
 
@@ -130,13 +130,10 @@ export class Listing {
   async #readChat(id: string): Promise<Summary> {
     const chat = new Chat(this.#mainstem, this.#prefix, id, this.#options)
     try {
-      return await chat.read(
-        async (log) => {
-          await chat.runs.end(log)
-          return summaryOf(await labelsOf(log))
-        },
-        { expectsOld: true },
-      )
+      return await chat.read(async (log) => {
+        await chat.runs.end(log)
+        return summaryOf(await labelsOf(log))
+      })
     } catch (error) {
       // One damaged log must not hide the other chats.
       if (!isDamage(error)) throw error

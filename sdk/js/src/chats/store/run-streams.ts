@@ -152,7 +152,7 @@ export class RunStreams {
       return close()
     }
     const labels: Record<string, string> = outcome === "lost" ? {} : { "Stream-Labels": `outcome=${outcome}` }
-    // A full folder takes no event, and with nodes of 0.2.0 no label. A failure without both would look like a finished
+    // A full folder takes no event, and a full disk no label. A failure without both would look like a finished
     // answer, so it is left to the lease.
     const closed = post(labels, JSON.stringify([last]))
       .catch(withoutRoom(() => post(labels)))

@@ -7,11 +7,6 @@ import { bytesOf, hashOf, referenceOf } from "../file-parts.ts"
 export type FileUrls = readonly string[] | undefined
 
 const spaces = [0x20, 0x09, 0x0d, 0x0a]
-// A provider resolves these with the rights of the application, or they are invalid forms of what the package reads.
-const closedSchemes =
-  /^(s3[an]?|gs|gcs|r2|oss|cos|tos|obs|oci|az|azure|abfss?|wasbs?|arn|ms|mm_file|fileid|file|blob|ftp|data|mainstem-file):/i
-// The IDs of files at OpenAI, Azure and Gemini, which converters take in place of a URL.
-const closedIds = /^((file|assistant)-[^./]*|files\/[a-z\d]{12})$/
 // A parser of URLs removes spaces and control characters, and then resolves the segment "..".
 // eslint-disable-next-line no-control-regex
 const leavesPrefix = /^ |[\x00-\x1f]|^([^?#]*[/\\])?(\.|%2e){2}([/\\?# ]|$)|^https?:\/\/([/\\?# ]|$)/i
@@ -21,7 +16,7 @@ export function isPermittedUrl(url: string, fileUrls: FileUrls): boolean {
   const hash = hashOf(url)
   if (hash && url === referenceOf(hash)) return true
   if (!url || leavesPrefix.test(url) || /\p{Surrogate}/u.test(url)) return false
-  return fileUrls ? fileUrls.some((prefix) => url.startsWith(prefix)) : !closedSchemes.test(url) && !closedIds.test(url)
+  return !!fileUrls?.some((prefix) => url.startsWith(prefix))
 }
 
 /** Reports whether a browser may name the files in the application's account at a provider. */

@@ -14,15 +14,9 @@ const namesReference = /^((image-)?file-(id|reference)|uploaded-file)$/
 const referenceFields = ["fileId", "file_id", "providerReference"]
 const namesUrl = /^(file|image|audio|video|document)-url$/
 
-const restricted = new WeakSet<UIMessage>()
-
 /** Returns a message of a browser as a chat stores it. */
 export function permittedMessage<M extends UIMessage>(message: M, fileUrls: FileUrls): M {
-  if (message.role === "user") {
-    const permitted = { ...message, parts: userParts(message.parts, fileUrls) }
-    if (!isKept(message.parts, permitted.parts)) restricted.add(permitted)
-    return permitted
-  }
+  if (message.role === "user") return { ...message, parts: userParts(message.parts, fileUrls) }
   const parts = message.parts.map((part) => {
     if (part.type === "steering-message" && Array.isArray(part.parts)) {
       return { ...part, parts: userParts(part.parts, fileUrls) }
@@ -31,16 +25,6 @@ export function permittedMessage<M extends UIMessage>(message: M, fileUrls: File
     return "toolCallId" in part ? resultOf(part, fileUrls) : part
   })
   return { ...message, parts }
-}
-
-/** Reports whether a user message from `permittedMessage` has lost something there. */
-export function isRestricted(message: UIMessage): boolean {
-  return restricted.has(message)
-}
-
-function isKept(given: unknown, kept: unknown): boolean {
-  if (given === kept || !given || !kept || typeof given !== "object") return given === kept
-  return Object.entries(given).every(([key, value]) => isKept(value, (kept as Fields)[key]))
 }
 
 function userParts(given: unknown[], fileUrls: FileUrls): Part[] {

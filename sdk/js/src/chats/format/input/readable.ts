@@ -1,9 +1,9 @@
 // Replaces the content of user messages that a provider rejects. It would fail each later answer of the chat.
 import type { FileUIPart, UIMessage } from "ai"
-import { titledText } from "./charsets.ts"
+import { mayBeText, titledText } from "./charsets.ts"
 import { isFields } from "../fields.ts"
 import { bytesOf } from "../file-parts.ts"
-import type { FileOptions } from "../options.ts"
+import { defaults, type FileOptions } from "../options.ts"
 
 type Part = UIMessage["parts"][number]
 
@@ -11,11 +11,12 @@ const noText = "[The message has no text.]"
 const imageTypes = /^image\/(png|jpeg|gif|webp)$/
 // The first bytes of these images, in Base64.
 const imageStarts = /^data:[^,]*,(iVBORw|\/9j\/|R0lGOD|UklGR)/
-// Browsers give the last two types to Markdown and to CSV.
-const textTypes = /^text\/|^application\/(json|xml|(x-)?csv|octet-stream|vnd\.ms-excel)$/
 
 /** Returns a message as a model gets it. */
-export function readableMessage<M extends UIMessage>(message: M, { commonFiles }: FileOptions): M {
+export function readableMessage<M extends UIMessage>(
+  message: M,
+  { commonFiles = defaults.commonFiles }: FileOptions,
+): M {
   return commonFiles ? withCommonContent(withContent(message)) : withContent(message)
 }
 
@@ -59,7 +60,7 @@ function commonFile(file: FileUIPart): Part {
   const isInline = /^data:/.test(url)
   const isImage = imageTypes.test(mediaType) && (!isInline || imageStarts.test(url))
   if ((isImage || mediaType === "application/pdf") && (isInline ? !url.endsWith(",") : URL.canParse(url))) return file
-  const bytes = isInline && textTypes.test(mediaType) ? bytesOf(url) : undefined
+  const bytes = isInline && mayBeText(mediaType) ? bytesOf(url) : undefined
   const text = bytes && titledText(filename || mediaType, bytes)
   return noteOf(text ?? `[A file of the type ${mediaType} is omitted, because the model cannot read it.]`)
 }

@@ -3,7 +3,9 @@
 import type { UIMessage } from "ai"
 import { InvalidRequestError } from "../../../errors.ts"
 import { type Fields, isFields } from "../fields.ts"
-import type { ChatsOptions } from "../options.ts"
+import { bytesOf } from "../file-parts.ts"
+import { defaults, type FileOptions } from "../options.ts"
+import { checkText, mayBeText } from "./charsets.ts"
 import { base64Of, dataUrlOf, type FileUrls, isPermittedUrl, permitsReferences } from "./file-urls.ts"
 
 export const depthMax = 200
@@ -11,7 +13,7 @@ const partsMax = 1000
 const lengthsMax = { mediaType: 255, filename: 1024 }
 // With these, a browser would control Pydantic AI.
 const removedParts = /^data-(compaction|(capability-load|model-settings|tool-availability)-delta)$/
-// The context of the store refuses these, because tabs would take them for the model's.
+// Tabs would take these for the model's.
 const answerParts = /^tool-|^(dynamic-tool|reasoning|reasoning-file|steering-message)$/
 // The content of AG-UI, Anthropic and LangChain, and that of OpenAI, with the fields that lead to a file.
 const mediaParts = /^(image|audio|video|document|binary|container_upload)$/
@@ -39,21 +41,28 @@ export class Flaw extends Error {
 /** Throws if a message that a browser has sent last is a user message with a flaw. */
 export function checkUserMessage(
   message: UIMessage,
-  { fileUrls, context }: Pick<ChatsOptions, "fileUrls" | "context">,
+  { fileUrls, commonFiles = defaults.commonFiles }: FileOptions,
   isRevision: boolean,
 ): void {
   if (message.role !== "user") return
   if (message.parts.length > partsMax) {
     throw new InvalidRequestError(`The user message has too many parts. Send at most ${partsMax}.`)
   }
-  // A browser that supplies the context can also send whole answers.
-  if (context === "store") checkAnswerParts(message)
+  checkAnswerParts(message)
   for (const part of message.parts) {
     if (!part.type) throw new InvalidRequestError("A part of the user message has no type. Give it one, such as text.")
-    const flaw = readPart(part, fileUrls, true)
+    const read = readPart(part, fileUrls, true)
     // An edit or a regeneration repeats the files of a stored message.
-    if (flaw instanceof Flaw && (flaw.isInvalid || !isRevision)) throw new InvalidRequestError(flaw.message)
+    if (read instanceof Flaw && (read.isInvalid || !isRevision)) throw new InvalidRequestError(read.message)
+    if (commonFiles && !isRevision && part.type === "file") checkInlineText(read as Fields)
   }
+}
+
+// `readPart` has converted a declared charset.
+function checkInlineText({ url, mediaType }: Fields): void {
+  const type = typeof url === "string" ? /^data:([^;]*)/.exec(url)?.[1] : undefined
+  const bytes = type !== undefined && mayBeText(type || String(mediaType)) && bytesOf(url as string)
+  if (bytes) checkText(bytes, type || String(mediaType))
 }
 
 /** Throws if a user message has a part that only a model makes. */

@@ -1,6 +1,6 @@
-// Finds the text of an answer in events whose format nobody has declared. Only the older interfaces of the Python
-// package write such answers, for programs for 0.2.0 and earlier. formats.ts and kept-events.ts call this file, which
-// gets corrections, but no features. _chats/format/compat/guessed_text.py does the same.
+// Finds the text of an answer in events whose format nobody has declared. The Python package has stored such
+// answers up to 0.7.0. formats.ts and kept-events.ts call this file, which gets corrections, but no features.
+// _chats/format/stored/guessed_text.py does the same.
 import { type Fields, isFields } from "../fields.ts"
 
 // The fields in which the events of common models have their text.

@@ -1,5 +1,5 @@
 // Reads the chats of the releases d9fb790 and 0ad1fcd. Their streams stay unchanged, and the log takes over what they
-// have gained since the last time. A server of these releases can therefore go on writing during a deploy.
+// have gained since the last import.
 //
 // The stream `answers` lists the IDs of the runs, whose streams have today's names and events. The stream `messages` of
 // 0ad1fcd has the history.
