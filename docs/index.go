@@ -20,7 +20,7 @@ type Entry struct{ Path, Title, Topics, Group string }
 const Internals = "Internals"
 
 // pastPages describe earlier versions. A coding assistant that reads them would write new code for old interfaces.
-var pastPages = []string{"older-interfaces.md", "releases.md"}
+var pastPages = []string{"releases.md"}
 
 // Unlisted names the section of the pages to which README.md has no link. Tools that read llms.txt can skip it.
 const Unlisted = "Optional"

@@ -108,7 +108,7 @@ func TestEachLinkInMarkdownHasATarget(t *testing.T) {
 
 var internals = []string{"chat-format.md", "chat-routes.md", "session-format.md"}
 
-var pastPages = []string{"older-interfaces.md", "releases.md"}
+var pastPages = []string{"releases.md"}
 
 func TestPagesAboutThePastAreServedButNotInTheWholeText(t *testing.T) {
 	index, text := get("GET", "/"+llmsIndex, "*/*").Body.String(), get("GET", "/"+llmsFull, "*/*").Body.String()
