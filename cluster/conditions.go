@@ -68,15 +68,12 @@ func (n *Node) reportedConditions(members []Member) []conditions.Condition {
 	return all
 }
 
-// conditionsOf returns the conditions of a cluster. It derives those of members and limits from the status itself, so that
-// they agree with its other fields, also for members of 0.2.0. The lists, which are up to a second old, add their start.
+// conditionsOf returns the conditions of a cluster. It derives those of members from the status itself, so that
+// they agree with its other fields. The lists, which are up to a second old, add their start.
 func conditionsOf(st Status, reported []conditions.Condition, now time.Time) []conditions.Condition {
 	all := []conditions.Condition{}
 	for _, f := range memberFaults(st, now) {
 		all = append(all, f.kind.Condition("", f.Fault, now))
-	}
-	for _, c := range st.Concerns {
-		all = append(all, c.Condition())
 	}
 	for i := range all {
 		for _, r := range reported {
@@ -85,12 +82,19 @@ func conditionsOf(st Status, reported []conditions.Condition, now time.Time) []c
 			}
 		}
 	}
-	return append(all, conditions.Merge(slices.DeleteFunc(reported, isDerived))...)
+	merged := conditions.Merge(reported)
+	for _, c := range merged {
+		if !conditions.KindOf(c).IsOfMembers && !isReachedElsewhere(c, merged) {
+			all = append(all, c)
+		}
+	}
+	return all
 }
 
-func isDerived(c conditions.Condition) bool {
-	k := conditions.KindOf(c)
-	return k.IsOfMembers || k == conditions.LimitNear || k == conditions.LimitReached || k == conditions.TaskStuck
+// isReachedElsewhere reports whether one node finds a limit of the cluster near, and another one has reached it.
+func isReachedElsewhere(c conditions.Condition, all []conditions.Condition) bool {
+	reached := conditions.Condition{Kind: conditions.LimitReached.Name, Subject: c.Subject, Node: c.Node}
+	return c.Kind == conditions.LimitNear.Name && slices.ContainsFunc(all, reached.Is)
 }
 
 // memberFaults returns what is wrong with the members in a status.

@@ -1,11 +1,11 @@
 package cluster
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"mainstem/cluster/vitals"
 	"mainstem/internal/conditions"
 	"mainstem/internal/conditions/conditionstest"
 	"mainstem/internal/diskspace"
@@ -57,14 +57,32 @@ func TestTheStatusTakesOnlyTheStartOfDerivedConditionsFromTheLists(t *testing.T)
 	st, now := healthyStatus(), time.Now()
 	start := now.Add(-time.Hour)
 	st.Members[1].Reachable = false
-	st.Concerns = []vitals.Concern{{Name: "x", Node: "c", State: vitals.Near, Message: "of 0.2.0", Fix: "f: docs/x.md"}}
 	of := func(subject string) conditions.Fault { return conditions.Fault{Subject: subject, IsOfCluster: true} }
 	st.Conditions = conditionsOf(st, []conditions.Condition{
 		conditions.MemberUnreachable.Condition("a", of("b"), start), conditions.MemberUnreachable.Condition("a", of("c"), start),
-		conditions.LimitReached.Condition("a", of("ended"), start), conditions.LogTimeSetBack.Condition("a", of(""), start),
+		conditions.LogTimeSetBack.Condition("a", of(""), start),
 	}, now)
-	if p := problemsOf(st); len(st.Conditions) != 3 || len(p) != 2 || !p[0].Since.Equal(start) || p[1].Message != "of 0.2.0" {
+	if p := problemsOf(st); len(st.Conditions) != 2 || len(p) != 1 || !p[0].Since.Equal(start) {
 		t.Fatalf("got %+v and %+v", st.Conditions, p)
+	}
+}
+
+func TestTheConcernsAreTheWorstConditionsOfLimitsAndTasks(t *testing.T) {
+	st, now := healthyStatus(), time.Now()
+	store := conditions.Fault{Subject: "x", Cause: "full", Fix: "f", IsOfCluster: true}
+	st.Conditions = conditionsOf(st, []conditions.Condition{
+		conditions.LimitNear.Condition("a", store, now), conditions.LimitReached.Condition("b", store, now),
+		conditions.LimitNear.Condition("a", conditions.Fault{Subject: "y", Cause: "near", Fix: "f"}, now),
+		conditions.TaskStuck.Condition("c", conditions.Fault{Subject: "z", Cause: "late", Fix: "f"}, now),
+		conditions.LogTimeSetBack.Condition("a", conditions.Fault{}, now),
+	}, now)
+	want := []Concern{{"x", "", "reached", "full", "f"}, {"y", "a", "near", "near", "f"}, {"z", "c", "stuck", "late", "f"}}
+	if got := concernsOf(st.Conditions); !slices.Equal(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+	st.Leader = "a"
+	if text, accepts := describeWrites(st, ""); accepts || text != "The store is full: full" {
+		t.Errorf("got %q", text)
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 
 	"mainstem/cluster/consensus"
 	"mainstem/cluster/peer"
-	"mainstem/cluster/vitals"
 	"mainstem/stream"
 )
 
@@ -46,8 +45,6 @@ type Local interface {
 	UsedLevel() byte
 	// ReachesTier reports whether this node can use the object store of the tier.
 	ReachesTier() bool
-	// Concerns returns the limits and the tasks of this node that need attention. It must not call Node.Status.
-	Concerns() []vitals.Concern
 	// LastBackupTime returns when the last backup was read from this node, or the zero time.
 	LastBackupTime() time.Time
 	// Lead runs the tasks of the leader until ctx ends. It is called when this node has become the
@@ -79,9 +76,6 @@ func (DefaultLocal) UsedLevel() byte { return 0 }
 
 // ReachesTier implements Local.
 func (DefaultLocal) ReachesTier() bool { return false }
-
-// Concerns implements Local.
-func (DefaultLocal) Concerns() []vitals.Concern { return nil }
 
 // LastBackupTime implements Local.
 func (DefaultLocal) LastBackupTime() time.Time { return time.Time{} }

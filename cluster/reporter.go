@@ -233,9 +233,9 @@ func (r *reporter) ownReport() report {
 		Disk: r.cfg.Local.Disk(), Full: r.space.fullVoters(), Damage: r.cfg.Health.Damage(),
 		JoinTokens: fingerprintsOf(r.cfg.JoinKeys), Note: r.cfg.Local.Note(), NotReady: notReady, CleanIndex: r.cfg.Local.CleanIndex(),
 		Purged: r.cfg.Local.Purged(), Conflicts: r.conflicts(), ReachesTier: r.cfg.Local.ReachesTier(),
-		Access:   accessReport{r.cfg.keyDigests()},
-		Concerns: r.cfg.Local.Concerns(), HasQuarantine: r.cfg.Local.HasQuarantine(),
-		Conditions: r.cfg.Conditions.Current(), LastBackup: new(r.cfg.Local.LastBackupTime()), Started: r.reports.started,
+		Access:        accessReport{r.cfg.keyDigests()},
+		HasQuarantine: r.cfg.Local.HasQuarantine(),
+		Conditions:    r.cfg.Conditions.Current(), LastBackup: r.cfg.Local.LastBackupTime(), Started: r.reports.started,
 		WeightedSyncTime: r.group.WeightedSyncTime(r.cfg.StatusInterval), Term: raft.Term, LogStart: r.group.LogStart(), Snapshot: raft.Incoming,
 	}
 }

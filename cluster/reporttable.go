@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"mainstem/cluster/consensus"
-	"mainstem/cluster/vitals"
 	"mainstem/internal/conditions"
 )
 
@@ -44,23 +43,21 @@ type report struct {
 	Damage      string    `json:"damage,omitempty"`    // of the database
 	NotReady    string    `json:"not_ready,omitempty"` // error of Node.Ready
 
-	Started  time.Time     `json:"started,omitzero"`    // tells the processes of a member apart; zero in 0.2.0
+	Started  time.Time     `json:"started,omitzero"`    // tells the processes of a member apart
 	SyncTime time.Duration `json:"sync_time,omitempty"` // consensus.Report.SyncTime
 
-	// Versions up to 0.6.0 send none of these.
 	WeightedSyncTime time.Duration              `json:"weighted_sync_time,omitempty"` // consensus.Report.WeightedSyncTime
 	Term             uint64                     `json:"term,omitempty"`
 	LogStart         uint64                     `json:"log_start,omitempty"`
 	Snapshot         consensus.SnapshotProgress `json:"snapshot,omitzero"` // Member.Snapshot
 
-	HoldsLevel    bool             `json:"holds_level,omitempty"`    // Member.HoldsLevel
-	CleanIndex    uint64           `json:"clean_index,omitempty"`    // Local.CleanIndex
-	HasQuarantine bool             `json:"has_quarantine,omitempty"` // Local.HasQuarantine
-	ReachesTier   bool             `json:"reaches_tier,omitempty"`   // Local.ReachesTier
-	Concerns      []vitals.Concern `json:"concerns,omitempty"`       // Local.Concerns
+	HoldsLevel    bool   `json:"holds_level,omitempty"`    // Member.HoldsLevel
+	CleanIndex    uint64 `json:"clean_index,omitempty"`    // Local.CleanIndex
+	HasQuarantine bool   `json:"has_quarantine,omitempty"` // Local.HasQuarantine
+	ReachesTier   bool   `json:"reaches_tier,omitempty"`   // Local.ReachesTier
 
-	Conditions []conditions.Condition `json:"conditions,omitempty"`  // of the sender
-	LastBackup *time.Time             `json:"last_backup,omitempty"` // Local.LastBackupTime; nil in 0.2.0
+	Conditions []conditions.Condition `json:"conditions,omitempty"` // of the sender
+	LastBackup time.Time              `json:"last_backup"`          // Local.LastBackupTime
 
 	Access     accessReport    `json:"access"`
 	Conflicts  []Conflict      `json:"conflicts,omitempty"`   // that the sender has detected

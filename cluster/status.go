@@ -8,7 +8,6 @@ import (
 
 	"mainstem/cluster/consensus"
 	"mainstem/cluster/gossip"
-	"mainstem/cluster/vitals"
 	"mainstem/internal/conditions"
 )
 
@@ -29,10 +28,10 @@ type Status struct {
 	Conflicts []Conflict `json:"conflicts"`         // nodes that are refused because of a mistake in the setup
 	Waiting   *Problem   `json:"waiting,omitempty"` // why this node is not a member yet
 
-	// Conditions are all that is wrong with the members. It is nil only in the status of a node of 0.2.0.
+	// Conditions are all that is wrong with the members.
 	Conditions []conditions.Condition `json:"conditions"`
-	// Concerns are the conditions of limits and tasks, in the form that 0.2.0 reads.
-	Concerns []vitals.Concern `json:"concerns,omitempty"`
+	// Concerns repeat the conditions of limits and tasks.
+	Concerns []Concern `json:"concerns,omitempty"`
 
 	// UpgradeNotFinal says why the cluster has not reached the feature level of this node, or is "".
 	UpgradeNotFinal string `json:"upgrade_not_final,omitempty"`
@@ -84,7 +83,7 @@ type Member struct {
 
 	// LastBackup is the time of the last backup that was read from the member.
 	LastBackup time.Time `json:"last_backup,omitzero"`
-	// reportsBackup is false before the first report, and for a member of 0.2.0.
+	// reportsBackup is false before the first report.
 	reportsBackup bool
 
 	LogEnd uint64          `json:"-"` // index of its last log entry
@@ -132,7 +131,7 @@ func (n *Node) Status(context.Context) Status {
 		markEmptyVoters(st.Members, n.discovery.Nodes())
 	}
 	st.FailureTolerance = failureTolerance(st.Members)
-	st.Conflicts, st.Concerns = n.conflicts(st.Members), n.concerns(st.Members)
+	st.Conflicts = n.conflicts(st.Members)
 	if len(members) == 0 && raft.Incoming.TotalBytes > 0 { // An empty node learns the members from its snapshot.
 		st.Waiting = &Problem{Message: st.NodeID + " " + describeSnapshot(raft.Incoming), Fix: snapshotFix}
 	} else if !n.admission.isMember() {
@@ -144,6 +143,7 @@ func (n *Node) Status(context.Context) Status {
 		reported = slices.DeleteFunc(reported, claimsOutage)
 	}
 	st.Conditions = conditionsOf(st, reported, n.cfg.Now())
+	st.Concerns = concernsOf(st.Conditions)
 	st.FailureTolerance = toleranceWithCuts(st)
 	st.Summary = n.summary.summarize(st, fault.Cause, n.cfg.Now())
 	return st
@@ -155,16 +155,6 @@ func markEmptyVoters(members []Member, nodes []gossip.Node) {
 		isNew := func(n gossip.Node) bool { return n.NodeID == m.NodeID && n.ClusterID == "" }
 		members[i].isEmpty = m.Voter && !m.Reachable && slices.ContainsFunc(nodes, isNew)
 	}
-}
-
-func (n *Node) concerns(members []Member) []vitals.Concern {
-	all := n.cfg.Local.Concerns()
-	for _, m := range members {
-		if r, ok := n.reports.recent(m.NodeID); ok {
-			all = append(all, r.Concerns...)
-		}
-	}
-	return vitals.Merge(all)
 }
 
 func (n *Node) statusOf(member consensus.Member) Member {
@@ -185,9 +175,7 @@ func (n *Node) statusOf(member consensus.Member) Member {
 		m.Level, m.Disk, m.Damage, m.Note = r.Level, r.Disk, r.Damage, r.Note
 		m.Purged, m.ReachesTier, m.LogEnd, m.Stalled = r.Purged, r.ReachesTier, r.LogEnd, r.Stalled
 		m.HasQuarantine, m.HoldsLevel, m.CleanIndex = r.HasQuarantine, r.HoldsLevel, r.CleanIndex
-		if m.reportsBackup = r.LastBackup != nil; m.reportsBackup {
-			m.LastBackup = *r.LastBackup
-		}
+		m.LastBackup, m.reportsBackup = r.LastBackup, true
 		m.behind = r.caughtUpSince.IsZero()
 		if m.Reachable {
 			m.Snapshot = r.Snapshot

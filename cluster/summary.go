@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mainstem/cluster/vitals"
 	"mainstem/internal/conditions"
 	"mainstem/internal/tasks"
 )
@@ -90,7 +89,7 @@ func describeWrites(st Status, failure string) (text string, accepted bool) {
 	if slices.ContainsFunc(st.Members, func(m Member) bool { return m.ReadReplica }) {
 		node = "voter"
 	}
-	full := slices.IndexFunc(st.Concerns, vitals.Concern.StopsWrites)
+	full := slices.IndexFunc(st.Conditions, func(c conditions.Condition) bool { return c.Kind == conditions.LimitReached.Name && c.Node == "" })
 	switch {
 	case len(st.Members) == 0:
 		return fmt.Sprintf("Node %s accepts no writes, because it is not a member of a cluster yet", st.NodeID), false
@@ -107,7 +106,7 @@ func describeWrites(st Status, failure string) (text string, accepted bool) {
 		return fmt.Sprintf("The cluster accepts no new data, because the disk of %s is full",
 			strings.Join(st.OutOfSpace, ", ")), false
 	case full >= 0:
-		return "The store is full: " + st.Concerns[full].Message, false
+		return "The store is full: " + st.Conditions[full].Message, false
 	case len(withoutReadReplicas(st.Members)) == 1:
 		return "The cluster accepts writes, and its only " + node + " must not fail", true
 	case st.FailureTolerance == 0:

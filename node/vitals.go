@@ -34,9 +34,6 @@ func (n *Node) isLeader() bool {
 	return c != nil && c.Group().Leader().ID == n.cfg.ID
 }
 
-// Concerns implements cluster.Local.
-func (n local) Concerns() []vitals.Concern { return n.Vitals.Concerns() }
-
 func (n *Node) watchTasks() {
 	reclaim, erase := vitals.Reclaim, vitals.Erase
 	reclaim.Patience += n.cfg.EraseGrace

@@ -1,7 +1,7 @@
 // Package vitals shows operators why a node refuses requests, and which of its work is late.
 //
-//	use of a Limit ─────┐                     ┌▶ metrics ─────▶ alerts, dashboard
-//	backlog of a Task ──┴▶ Monitor ─▶ Concern ┴▶ conditions ──▶ log, status, console, doctor
+//	use of a Limit ─────┐          ┌▶ metrics ─────▶ alerts, dashboard
+//	backlog of a Task ──┴▶ Monitor ┴▶ conditions ──▶ log, status, console, doctor
 //	                          │
 //	refusal of one client ────┴▶ Refusals ─────▶ overview, console, doctor
 //

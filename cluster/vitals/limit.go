@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"mainstem/internal/conditions"
 )
 
 const (
@@ -83,36 +85,33 @@ func (l *watchedLimit) hasRefusedWithin(d time.Duration) bool {
 	return at != nil && time.Since(*at) < d
 }
 
-// state returns "" for a limit with enough room. A follower can have another value than the leader, so it rates a limit
-// of the cluster only after a refusal.
-func (l *watchedLimit) state(u Use, isLeader bool) State {
+// rate returns the kind of condition of a limit, or nil if it has enough room. A follower can have another value than the
+// leader, so it rates a limit of the cluster only after a refusal.
+func (l *watchedLimit) rate(u Use, isLeader bool) *conditions.Kind {
 	isNear, hasRefused := u.Percent() >= nearPercent, l.hasRefusedWithin(reachedTime)
 	switch {
 	case l.IsOfCluster && !isLeader && !hasRefused:
-		return ""
+		return nil
 	case isNear && (hasRefused || u.Max-u.Used < max(l.roomMin, 1)):
-		return Reached
+		return conditions.LimitReached
 	case isNear, l.hasRefusedWithin(burstTime):
-		return Near
+		return conditions.LimitNear
 	}
-	return ""
+	return nil
 }
 
-func (l *watchedLimit) concern(node string, isLeader bool) (_ Concern, ok bool) {
-	u := l.use(node)
-	c, subject := Concern{Name: l.Setting, Node: node, State: l.state(u, isLeader), Fix: l.Fix + limitRunbook}, node
+func (l *watchedLimit) fault(u Use, kind *conditions.Kind) conditions.Fault {
+	f, owner := conditions.Fault{Subject: l.Setting, Fix: l.Fix + limitRunbook, IsOfCluster: l.IsOfCluster}, u.Node
 	if l.IsOfCluster {
-		c.Node, subject = "", "the cluster"
+		owner = "the cluster"
 	}
 	switch {
-	case c.State == "":
-		return Concern{}, false
-	case c.State == Reached:
-		c.Message = fmt.Sprintf("%s has reached %s, and refuses %s", subject, l.Setting, l.Refuses)
+	case kind == conditions.LimitReached:
+		f.Cause = fmt.Sprintf("%s has reached %s, and refuses %s", owner, l.Setting, l.Refuses)
 	case u.Percent() >= nearPercent:
-		c.Message = fmt.Sprintf("%s uses %d %% of %s", subject, u.Percent(), l.Setting)
+		f.Cause = fmt.Sprintf("%s uses %d %% of %s", owner, u.Percent(), l.Setting)
 	default:
-		c.Message = fmt.Sprintf("%s has just refused %s because of %s", subject, l.Refuses, l.Setting)
+		f.Cause = fmt.Sprintf("%s has just refused %s because of %s", owner, l.Refuses, l.Setting)
 	}
-	return c, true
+	return f
 }

@@ -3,6 +3,7 @@ package vitals
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"mainstem/internal/conditions"
 	"mainstem/internal/metricset"
 )
 
@@ -44,7 +45,7 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 	for _, l := range limits {
 		u := l.use("")
 		gauge(m.ratio, u.Ratio(), l.Setting)
-		gauge(m.reached, metricset.Bool(l.state(u, isLeader) == Reached), l.Setting)
+		gauge(m.reached, metricset.Bool(l.rate(u, isLeader) == conditions.LimitReached), l.Setting)
 		out <- prometheus.MustNewConstMetric(m.refusals, prometheus.CounterValue, float64(l.refusals.Load()), l.Setting)
 	}
 	for _, t := range tasks {

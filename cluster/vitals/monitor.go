@@ -1,10 +1,8 @@
 package vitals
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
@@ -19,58 +17,12 @@ const (
 	checkInterval = time.Second
 	// taskChecks is the number of intervals between two checks of the tasks, which read the database.
 	taskChecks = 10
-	// reminderInterval is the time between two warnings about the same concern.
+	// reminderInterval is the time between two warnings about the same limit or task.
 	reminderInterval = 10 * time.Minute
 )
 
-// State rates a limit or a task.
-type State string
-
-// The values of State.
-const (
-	Near    State = "near"    // A limit will soon refuse requests, or refuses large ones.
-	Reached State = "reached" // A limit refuses requests.
-	Stuck   State = "stuck"   // A task has waited for longer than its patience.
-)
-
-// Concern is a limit or a task that needs attention. It contains its texts, because the node that shows it can be
-// older than the node that has it.
-type Concern struct {
-	Name    string `json:"name"`           // Limit.Setting or Task.Name
-	Node    string `json:"node,omitempty"` // "" if it is about the cluster
-	State   State  `json:"state"`
-	Message string `json:"message"`
-	Fix     string `json:"fix"`
-}
-
-// kinds has the kind of condition of each state.
-var kinds = map[State]*conditions.Kind{Near: conditions.LimitNear, Reached: conditions.LimitReached, Stuck: conditions.TaskStuck}
-
-// Condition returns the concern as a condition without a start.
-func (c Concern) Condition() conditions.Condition {
-	return cmp.Or(kinds[c.State], conditions.LimitNear).Condition(c.Node, c.fault(), time.Time{})
-}
-
-func (c Concern) fault() conditions.Fault {
-	return conditions.Fault{Subject: c.Name, Cause: c.Message, Fix: c.Fix, IsOfCluster: c.Node == ""}
-}
-
-// StopsWrites reports whether all nodes refuse writes.
-func (c Concern) StopsWrites() bool { return c.State == Reached && c.Node == "" }
-
-// Merge returns one concern for each name and node. A limit that is reached on one node replaces one that is near.
-func Merge(lists ...[]Concern) (merged []Concern) {
-	for _, c := range slices.Concat(lists...) {
-		i := slices.IndexFunc(merged, func(o Concern) bool { return o.Name == c.Name && o.Node == c.Node })
-		switch {
-		case i < 0:
-			merged = append(merged, c)
-		case c.State == Reached && merged[i].State != Reached:
-			merged[i] = c
-		}
-	}
-	return merged
-}
+// kinds are the conditions that a Monitor reports.
+var kinds = []*conditions.Kind{conditions.LimitNear, conditions.LimitReached, conditions.TaskStuck}
 
 // Config configures a Monitor.
 type Config struct {
@@ -78,7 +30,7 @@ type Config struct {
 	IsLeader   func() bool
 	Log        *slog.Logger
 	Metrics    prometheus.Registerer
-	Conditions *conditions.List // receives the concerns
+	Conditions *conditions.List // receives the limits and the tasks that need attention
 }
 
 // Monitor watches the limits and the tasks of one node. It is safe for concurrent use. A nil Monitor ignores WatchLimit
@@ -94,7 +46,7 @@ type Monitor struct {
 
 	// Only Run uses the following fields.
 	warnings loglimit.Limiter
-	warned   map[string]bool // by the name of the concern
+	warned   map[string]bool // by the limit or the task
 }
 
 // New returns a Monitor that watches nothing yet.
@@ -102,15 +54,8 @@ func New(cfg Config) *Monitor {
 	m := &Monitor{cfg: cfg, warnings: loglimit.Limiter{Interval: reminderInterval}, warned: map[string]bool{}}
 	m.streaks = newStreaks(cfg.Conditions)
 	cfg.Metrics.MustRegister(newMetrics(m))
-	for state, kind := range kinds {
-		cfg.Conditions.Watch(kind, func() (faults []conditions.Fault) {
-			for _, c := range m.Concerns() {
-				if c.State == state {
-					faults = append(faults, c.fault())
-				}
-			}
-			return faults
-		})
+	for _, kind := range kinds {
+		cfg.Conditions.Watch(kind, func() []conditions.Fault { return m.faults(kind) })
 	}
 	return m
 }
@@ -121,24 +66,24 @@ func (m *Monitor) watched() ([]*watchedLimit, []*watchedTask) {
 	return m.limits, m.tasks
 }
 
-// Concerns returns the concerns of this node. It reads only values in memory.
-func (m *Monitor) Concerns() (concerns []Concern) {
+// faults returns the limits and the tasks that have a condition of this kind. It reads only values in memory.
+func (m *Monitor) faults(kind *conditions.Kind) (faults []conditions.Fault) {
 	limits, tasks := m.watched()
 	isLeader := m.cfg.IsLeader()
 	for _, l := range limits {
-		if c, ok := l.concern(m.cfg.NodeID, isLeader); ok {
-			concerns = append(concerns, c)
+		if u := l.use(m.cfg.NodeID); l.rate(u, isLeader) == kind {
+			faults = append(faults, l.fault(u, kind))
 		}
 	}
 	for _, t := range tasks {
-		if c, ok := t.concern(m.cfg.NodeID, isLeader); ok {
-			concerns = append(concerns, c)
+		if b := t.wait(isLeader); kind == conditions.TaskStuck && b.Age > t.Patience {
+			faults = append(faults, t.fault(m.cfg.NodeID, b))
 		}
 	}
-	return concerns
+	return faults
 }
 
-// Run checks the tasks, logs the concerns, and forgets old refusals until ctx ends.
+// Run checks the tasks, logs the faults, and forgets old refusals until ctx ends.
 func (m *Monitor) Run(ctx context.Context) {
 	for round := 1; ; round++ {
 		select {
@@ -150,30 +95,33 @@ func (m *Monitor) Run(ctx context.Context) {
 			m.checkTasks(ctx)
 		}
 		m.refused.expire()
-		m.logConcerns()
+		m.logFaults()
 	}
 }
 
-// logConcerns logs the end of a concern only after a warning, so that a limit that comes and goes fills no log.
-func (m *Monitor) logConcerns() {
-	concerns := m.Concerns()
-	for _, c := range concerns {
-		if !m.warnings.Allow(c.Name + " " + string(c.State)) {
-			continue
-		}
-		m.warned[c.Name] = true
-		attrs := []any{"name", c.Name, "problem", c.Message, "fix", c.Fix, "condition", kinds[c.State].Name}
-		switch c.State {
-		case Near:
-			m.cfg.Log.Warn("a limit is nearly reached", attrs...)
-		case Reached:
-			m.cfg.Log.Error("a limit is reached", attrs...)
-		case Stuck:
-			m.cfg.Log.Warn("a task is stuck", attrs...)
+// logFaults logs the end of a fault only after a warning, so that a limit that comes and goes fills no log.
+func (m *Monitor) logFaults() {
+	stands := map[string]bool{}
+	for _, kind := range kinds {
+		for _, f := range m.faults(kind) {
+			stands[f.Subject] = true
+			if !m.warnings.Allow(f.Subject + " " + kind.Name) {
+				continue
+			}
+			m.warned[f.Subject] = true
+			attrs := []any{"name", f.Subject, "problem", f.Cause, "fix", f.Fix, "condition", kind.Name}
+			switch kind {
+			case conditions.LimitNear:
+				m.cfg.Log.Warn("a limit is nearly reached", attrs...)
+			case conditions.LimitReached:
+				m.cfg.Log.Error("a limit is reached", attrs...)
+			default:
+				m.cfg.Log.Warn("a task is stuck", attrs...)
+			}
 		}
 	}
 	for name := range m.warned {
-		if !slices.ContainsFunc(concerns, func(c Concern) bool { return c.Name == name }) {
+		if !stands[name] {
 			delete(m.warned, name)
 			m.cfg.Log.Info("this node no longer reports a limit or a task", "name", name)
 		}

@@ -4,7 +4,7 @@ import "time"
 
 // Limit is a limit that can refuse the requests of all clients.
 type Limit struct {
-	Setting string // its key, which is also its name in metrics and concerns
+	Setting string // its key, which is also its name in metrics and conditions
 	// IsOfCluster is true if the value of the leader applies to all nodes.
 	IsOfCluster bool
 	Refuses     string // what it refuses when it is reached
@@ -32,7 +32,7 @@ const spreadReaders = "spread the clients over more nodes, or raise the limit"
 
 // Task is work that the product promises to do in the background.
 type Task struct {
-	Name string // in metrics and concerns
+	Name string // in metrics and conditions
 	// IsOfCluster is true if the leader does the work for all nodes.
 	IsOfCluster bool
 	// Patience is the wait after which the task is stuck. It exceeds each pause that the task makes on purpose.

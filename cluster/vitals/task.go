@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"mainstem/internal/conditions"
 )
 
 const taskRunbook = ": docs/runbooks/TaskStuck.md"
@@ -74,18 +76,14 @@ func (t *watchedTask) wait(isLeader bool) Backlog {
 	return *t.last.Load()
 }
 
-func (t *watchedTask) concern(node string, isLeader bool) (_ Concern, ok bool) {
-	b := t.wait(isLeader)
-	if b.Age <= t.Patience {
-		return Concern{}, false
-	}
-	c := Concern{Name: t.Name, State: Stuck, Message: t.Late, Fix: t.Fix + taskRunbook}
+func (t *watchedTask) fault(node string, b Backlog) conditions.Fault {
+	f := conditions.Fault{Subject: t.Name, Cause: t.Late, Fix: t.Fix + taskRunbook, IsOfCluster: t.IsOfCluster}
 	if !t.IsOfCluster {
-		c.Node, c.Message = node, "on "+node+", "+t.Late
+		f.Cause = "on " + node + ", " + t.Late
 	}
-	c.Message += fmt.Sprintf(" (for %dh%02dm)", b.Age/time.Hour, b.Age%time.Hour/time.Minute)
+	f.Cause += fmt.Sprintf(" (for %dh%02dm)", b.Age/time.Hour, b.Age%time.Hour/time.Minute)
 	if b.Detail != "" {
-		c.Message += ": " + b.Detail
+		f.Cause += ": " + b.Detail
 	}
-	return c, true
+	return f
 }

@@ -50,8 +50,10 @@ func pass(d time.Duration) {
 func (w *watcher) want(t *testing.T, want string) {
 	t.Helper()
 	got := ""
-	for _, c := range w.Concerns() {
-		got += fmt.Sprintf("%s: %s", c.State, c.Message)
+	w.list.Check()
+	for _, c := range w.list.Current() {
+		_, state, _ := strings.Cut(c.Kind, "_")
+		got += fmt.Sprintf("%s: %s", state, c.Message)
 	}
 	if got != want {
 		t.Fatalf("got %q, want %q", got, want)
@@ -98,7 +100,7 @@ func TestAStoreFillsAndGetsRoom(t *testing.T) {
 	})
 }
 
-func TestConcernsAreConditions(t *testing.T) {
+func TestLimitsAndTasksAreConditions(t *testing.T) {
 	watch(t, func(t *testing.T, w *watcher) {
 		var used, age atomic.Int64
 		w.WatchLimit(Streams, 10, used.Load)
@@ -139,14 +141,6 @@ func TestOnlyABusyLimitIsAtFault(t *testing.T) {
 	})
 }
 
-func TestMergeKeepsTheWorstConcern(t *testing.T) {
-	got := Merge([]Concern{{Name: "x", State: Near}, {Name: "y", Node: "a", State: Reached}},
-		[]Concern{{Name: "x", State: Reached}, {Name: "x", State: Near}, {Name: "y", Node: "b", State: Near}})
-	if len(got) != 3 || !got[0].StopsWrites() || got[1].StopsWrites() || got[2].Node != "b" {
-		t.Fatalf("got %+v", got)
-	}
-}
-
 func TestATaskIsStuckAfterItsPatience(t *testing.T) {
 	watch(t, func(t *testing.T, w *watcher) {
 		var backlog atomic.Pointer[Backlog]
@@ -172,7 +166,7 @@ func TestATaskIsStuckAfterItsPatience(t *testing.T) {
 		w.wantMetric(t, "mainstem_task_wait_seconds", 0)
 		if w.lines("a task is stuck") != 1 || w.lines(`stuck" name=expiry problem=`) != 1 ||
 			w.lines(`"this node no longer reports a limit or a task" name=expiry`) != 1 {
-			t.Fatalf("got %s, want one warning and its end, with the fields of 0.2.0", w.String())
+			t.Fatalf("got %s, want one warning and its end", w.String())
 		}
 	})
 }
