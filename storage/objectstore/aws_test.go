@@ -46,9 +46,14 @@ func serveAWS(w http.ResponseWriter, r *http.Request) {
 		io.WriteString(w, key+r.Header.Get("X-Amz-Security-Token"))
 	case r.Host == "sts.test" && r.FormValue("RoleArn") != "denied":
 		fmt.Fprintf(w, `<%[1]sResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/"><%[1]sResult><Credentials>`+
-			`<AccessKeyId>%s(%s)</AccessKeyId><SecretAccessKey>MARKED</SecretAccessKey><Expiration>%s</Expiration>`+
+			`<AccessKeyId>%s(%s)</AccessKeyId><SecretAccessKey>MARKED</SecretAccessKey><SessionToken></SessionToken><Expiration>%s</Expiration>`+
 			`</Credentials></%[1]sResult></%[1]sResponse>`, action, r.FormValue("RoleArn")+r.FormValue("ExternalId"),
 			cmp.Or(r.FormValue("WebIdentityToken"), key), expiry)
+	case r.Host == "metadata.test" && r.Method == http.MethodPut:
+		w.Header().Set("X-Aws-Ec2-Metadata-Token-Ttl-Seconds", "60")
+		io.WriteString(w, "session")
+	case r.Host == "metadata.test" && strings.HasSuffix(r.URL.Path, "/"):
+		io.WriteString(w, "role")
 	case r.Host == "metadata.test" || r.Host == "127.0.0.1:1":
 		fmt.Fprintf(w, `{"Code":"Success","AccessKeyId":%q,"SecretAccessKey":"MARKED","Expiration":%q}`, r.Host, expiry)
 	default:
@@ -76,14 +81,14 @@ func TestTheChainFindsCredentialsOrNamesItsError(t *testing.T) {
 	const keys, metadata = "AWS_ACCESS_KEY_ID=env AWS_SECRET_ACCESS_KEY=MARKED", "AWS_EC2_METADATA_DISABLED="
 	const role = "[profile p]\nrole_arn = r\n"
 	for name, c := range map[string]struct{ variables, config, credentials, want, wantErr string }{
-		"nothing":            {want: "anonymous"},
-		"no role":            {variables: metadata + " AWS_EC2_METADATA_SERVICE_ENDPOINT=http://other.test", want: "anonymous"},
-		"variables":          {variables: keys + " AWS_SESSION_TOKEN=+token", credentials: defaultKeys, want: "env+token"},
-		"old variables":      {variables: "AWS_ACCESS_KEY=old AWS_SECRET_KEY=MARKED", want: "old"},
-		"unused broken file": {variables: keys + " AWS_PROFILE=x", config: "MARKED", want: "env"},
-		"file":               {variables: metadata, config: "[default]\naws_session_token=x", credentials: defaultKeys, want: "file"},
-		"Notepad":            {credentials: "\uFEFF" + strings.ReplaceAll(defaultKeys, "\n", "\r\n"), want: "file"},
-		"PowerShell":         {credentials: "\xff\xfe" + strings.Join(strings.Split(defaultKeys, ""), "\x00") + "\x00", want: "file"},
+		"nothing":                       {want: "anonymous"},
+		"no role":                       {variables: metadata + " AWS_EC2_METADATA_SERVICE_ENDPOINT=http://other.test", want: "anonymous"},
+		"variables":                     {variables: keys + " AWS_SESSION_TOKEN=+token", credentials: defaultKeys, want: "env+token"},
+		"old variables":                 {variables: "AWS_ACCESS_KEY=old AWS_SECRET_KEY=MARKED", want: "old"},
+		"unused broken file":            {variables: keys + " AWS_PROFILE=x", config: "MARKED", want: "env"},
+		"file":                          {variables: metadata, credentials: defaultKeys, want: "file"},
+		"CRLF":                          {credentials: strings.ReplaceAll(defaultKeys, "\n", "\r\n"), want: "file"},
+		"web identity before a profile": {variables: "AWS_WEB_IDENTITY_TOKEN_FILE=token AWS_ROLE_ARN=w", credentials: defaultKeys, want: "w(jwt)"},
 		"role": {variables: "AWS_PROFILE=p", config: role + "source_profile = default\nexternal_id = +id",
 			credentials: defaultKeys, want: "r+id(file)"},
 		"two roles": {variables: "AWS_PROFILE=p", credentials: defaultKeys, want: "r(q(file))",
@@ -91,33 +96,31 @@ func TestTheChainFindsCredentialsOrNamesItsError(t *testing.T) {
 		"own source": {config: "[default]\nrole_arn = r\nsource_profile = default", credentials: defaultKeys, want: "r(file)"},
 		"role of the machine": {variables: "AWS_PROFILE=p " + metadata, config: role + "credential_source = Ec2InstanceMetadata",
 			want: "r(metadata.test)"},
-		"web identity":               {variables: "AWS_WEB_IDENTITY_TOKEN_FILE=token AWS_ROLE_ARN=w", want: "w(jwt)"},
-		"web identity in profile":    {variables: "AWS_PROFILE=p", config: role + "web_identity_token_file = token", want: "r(jwt)"},
-		"container":                  {variables: "AWS_CONTAINER_CREDENTIALS_FULL_URI=http://127.0.0.1:1/", want: "127.0.0.1:1"},
-		"metadata":                   {variables: metadata, config: "[default]\nregion = x", want: "metadata.test"},
-		"process":                    {config: "[default]\ncredential_process = \"./print keys\" 1", want: "process1"},
-		"quoted process":             {config: "[default]\ncredential_process = \"./print keys\"", want: "process"},
-		"process with single quotes": {config: "[default]\ncredential_process = ./'print keys' '1'", want: "process1"},
-		"special characters":         {credentials: strings.Replace(defaultKeys, "file", `a#b;c\`, 1), want: `a#b;c\`},
-		"comment and quotes":         {credentials: strings.Replace(defaultKeys, "file", "\"file\"\t# old", 1), want: "file"},
-		"tilde":                      {variables: "HOME=. USERPROFILE=. AWS_SHARED_CREDENTIALS_FILE=~/credentials", credentials: defaultKeys, want: "file"},
+		"web identity":            {variables: "AWS_WEB_IDENTITY_TOKEN_FILE=token AWS_ROLE_ARN=w", want: "w(jwt)"},
+		"web identity in profile": {variables: "AWS_PROFILE=p", config: role + "web_identity_token_file = token", want: "r(jwt)"},
+		"container":               {variables: "AWS_CONTAINER_CREDENTIALS_FULL_URI=http://127.0.0.1:1/", want: "127.0.0.1:1"},
+		"metadata":                {variables: metadata, config: "[default]\nregion = x", want: "metadata.test"},
+		"process":                 {config: "[default]\ncredential_process = \"./print keys\" 1", want: "process1"},
+		"special characters":      {credentials: strings.Replace(defaultKeys, "file", `a#b;c\`, 1), want: `a#b;c\`},
+		"comment and quotes":      {credentials: strings.Replace(defaultKeys, "file", "\"file\"\t# old", 1), want: "file"},
+		"tilde":                   {variables: "HOME=. USERPROFILE=. AWS_SHARED_CREDENTIALS_FILE=~/credentials", credentials: defaultKeys, want: "file"},
 
 		"half a key":      {variables: "AWS_SECRET_ACCESS_KEY=MARKED", wantErr: "only one of AWS_ACCESS_KEY_ID"},
-		"half a profile":  {credentials: "[default]\naws_secret_access_key = MARKED", wantErr: "profile default: only one of"},
-		"missing profile": {variables: "AWS_PROFILE=x " + metadata, credentials: defaultKeys, wantErr: `no profile "x"`},
-		"broken file":     {credentials: defaultKeys + " MARKED\n", wantErr: "credentials: line 4 is neither"},
-		"broken section":  {config: "[MARKED", wantErr: "config: a line is neither"},
-		"denied role": {config: "[default]\nrole_arn = denied", credentials: defaultKeys,
-			wantErr: "assume the role denied: rejected"},
-		"no source":      {variables: "AWS_PROFILE=p", config: role, wantErr: "role_arn needs a source_profile"},
-		"no source role": {variables: "AWS_PROFILE=p", config: role + "credential_source = EcsContainer", wantErr: "no credentials"},
-		"cycle":          {variables: "AWS_PROFILE=p", config: role + "source_profile = p", wantErr: "cycle"},
-		"missing token":  {variables: "AWS_WEB_IDENTITY_TOKEN_FILE=gone AWS_ROLE_ARN=w", wantErr: "TOKEN_FILE: open gone"},
-		"denied container": {variables: "AWS_CONTAINER_CREDENTIALS_FULL_URI=http://127.0.0.1:2/",
-			wantErr: "FULL_URI: 403 Forbidden"},
-		"wrong process": {config: "[default]\ncredential_process = echo MARKED", wantErr: "echo has printed no JSON"},
-		"no sign-on": {variables: "HOME=. USERPROFILE=.", wantErr: "aws sso login",
-			config: "[default]\nsso_start_url = https://sso.test\nsso_account_id = 1\nsso_role_name = r"},
+		"half a profile":  {variables: metadata, credentials: "[default]\naws_secret_access_key = MARKED", wantErr: "partial credentials"},
+		"missing profile": {variables: "AWS_PROFILE=x " + metadata, credentials: defaultKeys, wantErr: "profile, x"},
+		"unreadable file": {variables: "AWS_CONFIG_FILE=. " + metadata, wantErr: "AWS_CONFIG_FILE: "},
+		"Notepad":         {variables: metadata, credentials: "\uFEFF" + defaultKeys, wantErr: "credentials is not plain UTF-8"},
+		"joined files":    {variables: metadata, credentials: "[p]\n\uFEFF" + defaultKeys, wantErr: "is not plain UTF-8"},
+		"CR":              {variables: metadata, credentials: strings.ReplaceAll(defaultKeys, "\n", "\r"), wantErr: "is not plain UTF-8"},
+		"PowerShell": {variables: metadata, config: "\xff\xfe" + strings.Join(strings.Split(defaultKeys, ""), "\x00") + "\x00",
+			wantErr: "config is not plain UTF-8"},
+		"denied role":      {config: "[default]\nrole_arn = denied\nsource_profile = default", credentials: defaultKeys, wantErr: "AssumeRole"},
+		"no source role":   {variables: "AWS_PROFILE=p", config: role + "credential_source = Ec2InstanceMetadata", wantErr: "IMDS"},
+		"missing token":    {variables: "AWS_WEB_IDENTITY_TOKEN_FILE=gone AWS_ROLE_ARN=w", wantErr: "open gone"},
+		"denied container": {variables: "AWS_CONTAINER_CREDENTIALS_FULL_URI=http://127.0.0.1:2/", wantErr: "failed to load credentials"},
+		"wrong process":    {config: "[default]\ncredential_process = echo MARKED", wantErr: "has printed no JSON"},
+		"no sign-on": {variables: "HOME=. USERPROFILE=.", wantErr: "SSO",
+			config: "[default]\nsso_start_url = https://sso.test\nsso_region = r\nsso_account_id = 1\nsso_role_name = r"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if strings.Contains(name, "process") && runtime.GOOS == "windows" {
@@ -133,21 +136,11 @@ func TestTheChainFindsCredentialsOrNamesItsError(t *testing.T) {
 	}
 }
 
-func TestARejectedAnonymousRequestNamesTheUnusedFile(t *testing.T) {
-	for name, c := range map[string]struct{ variables, credentials, want string }{
-		"no section":    {credentials: strings.TrimPrefix(defaultKeys, "[default]"), want: "credentials has keys, but"},
-		"other profile": {credentials: strings.Replace(defaultKeys, "default", "p", 1), want: "credentials has keys, but"},
-		"shell":         {credentials: "[default]\nexport AWS_ACCESS_KEY_ID=MARKED", want: "credentials has keys, but"},
-		"wrong path":    {variables: "AWS_SHARED_CREDENTIALS_FILE=gone", want: "AWS_SHARED_CREDENTIALS_FILE: open gone"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			setUpAWS(t, c.variables, "", c.credentials)
-			_, err := readObject(t.Context(), openInMemory(t, strings.Replace(testLocation, "/p", "/private", 1), serveAWS))
-			if text := fmt.Sprint(err); !strings.Contains(text, c.want) || strings.Contains(text, "MARKED") ||
-				errors.Is(err, fs.ErrNotExist) {
-				t.Fatalf("got %v, want %q", err, c.want)
-			}
-		})
+// Keys in variables do not make the file irrelevant: without its endpoint, the data would go to Amazon S3.
+func TestAnUnreadableEndpointIsAnError(t *testing.T) {
+	setUpAWS(t, "AWS_ACCESS_KEY_ID=env AWS_SECRET_ACCESS_KEY=MARKED", "\uFEFF[default]\nendpoint_url = https://store.test\n", "")
+	if _, err := OpenBucket("s3://bucket/p", Config{}); !strings.Contains(fmt.Sprint(err), "byte order mark") {
+		t.Fatalf("got %v, want the encoding", err)
 	}
 }
 
@@ -166,7 +159,7 @@ func TestARoleIsRenewedAndNeverBecomesAnonymous(t *testing.T) {
 			available bool
 			want      string
 		}{
-			{0, false, "the request was anonymous: no credentials were found (metadata service: Get"},
+			{0, false, "the request was anonymous: no credentials were found (metadata service: "},
 			{0, true, "metadata.test <nil>"},
 			{55 * time.Minute, false, "metadata.test <nil>"},
 			{10 * time.Minute, false, "get credentials for the object store"},
@@ -208,7 +201,7 @@ func TestARequestEndsWhileItsCredentialsAreSearched(t *testing.T) {
 }
 
 func TestTheOptionsSelectTheRequest(t *testing.T) {
-	const profile = "[default]\nendpoint_url = https://profile.test\nregion = pr\ns3 =\n  addressing_style = virtual\n"
+	const profile = "[default]\nendpoint_url = https://profile.test\nregion = pr\n"
 	for _, c := range []struct{ location, variables, config, want string }{
 		{"s3://bucket/p?endpoint=a.test:1/", "", "", "a.test:1/bucket/p/a found"},
 		{"s3://bucket/p?endpoint=https://a.test&region=auto", "", "", "a.test/bucket/p/a auto"},
@@ -217,8 +210,8 @@ func TestTheOptionsSelectTheRequest(t *testing.T) {
 		{"s3://bucket/p?endpoint=a.test", "AWS_ENDPOINT_URL=https://b.test AWS_REGION=x", profile, "a.test/bucket/p/a found"},
 		{"s3://bucket/p", "AWS_ENDPOINT_URL=https://b.test AWS_REGION=x", "", "b.test/bucket/p/a x"},
 		{"s3://bucket/p", "AWS_ENDPOINT_URL=https://b.test AWS_ENDPOINT_URL_S3=https://c.test", "", "c.test/bucket/p/a found"},
-		{"s3://bucket/p", "", profile, "bucket.profile.test/p/a pr"},
-		{"s3://bucket/p", "", profile + "services = s\n[services s]\ns3 =\n  endpoint_url = https://s.test", "bucket.s.test/p/a pr"},
+		{"s3://bucket/p", "", profile, "profile.test/bucket/p/a pr"},
+		{"s3://bucket/p", "", profile + "services = s\n[services s]\ns3 =\n  endpoint_url = https://s.test", "s.test/bucket/p/a pr"},
 		{"s3://bucket/p?region=eu-west-1&addressing_style=path", "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=true", profile,
 			"s3.dualstack.eu-west-1.amazonaws.com/bucket/p/a eu-west-1"},
 		{"gs://bucket/p", "AWS_ENDPOINT_URL=https://b.test", "", "bucket.storage.googleapis.com/p/a found"},

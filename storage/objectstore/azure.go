@@ -189,3 +189,11 @@ type redactedError struct {
 
 func (e redactedError) Error() string        { return e.text }
 func (e redactedError) Is(target error) bool { return errors.Is(e.cause, target) }
+
+// unquote removes one pair of quotes around a text.
+func unquote(text string) string {
+	if n := len(text); n >= 2 && (text[0] == '"' || text[0] == '\'') && strings.IndexByte(text[1:], text[0]) == n-2 {
+		return text[1 : n-1]
+	}
+	return text
+}

@@ -16,13 +16,11 @@ func TestCheckCredentialsNeedsNoRequest(t *testing.T) {
 		"program":             {config: "[default]\ncredential_process = /missing\n"},
 		"role":                {config: role + "aws_access_key_id = a\naws_secret_access_key = b\n"},
 		"none":                {warning: "no credentials were found (metadata service: not asked"},
-		"no metadata":         {variable: "AWS_EC2_METADATA_DISABLED", value: "true", warning: "AWS_EC2_METADATA_DISABLED is set"},
 		"role of the machine": {config: role + "credential_source = Ec2InstanceMetadata\n"},
-		"missing file":        {variable: "AWS_SHARED_CREDENTIALS_FILE", value: "/missing", warning: "AWS_SHARED_CREDENTIALS_FILE"},
+		"byte order mark":     {config: "\uFEFF[default]\n", err: "byte order mark"},
 		"half a pair":         {variable: "AWS_ACCESS_KEY_ID", value: "a", err: "set both"},
-		"half a profile":      {config: "[default]\naws_access_key_id = a\n", err: "set both"},
-		"unknown profile":     {variable: "AWS_PROFILE", value: "other", err: "no profile"},
-		"role without keys":   {config: role, err: "source_profile"},
+		"half a profile":      {config: "[default]\naws_access_key_id = a\n", err: "partial credentials"},
+		"unknown profile":     {variable: "AWS_PROFILE", value: "other", err: "profile, other"},
 		"missing token":       {variable: "AWS_WEB_IDENTITY_TOKEN_FILE", value: "/missing", err: "no such file"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -37,6 +35,7 @@ func TestCheckCredentialsNeedsNoRequest(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Setenv("HOME", home)
+			t.Setenv("AWS_ROLE_ARN", "r")
 			t.Setenv("AWS_CONFIG_FILE", config)
 			services := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				t.Errorf("the check has sent %s %s", r.Method, r.URL)

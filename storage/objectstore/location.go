@@ -98,7 +98,7 @@ func OpenBucket(location string, cfg Config) (Bucket, error) {
 	}
 	switch scheme {
 	case "s3", "gs":
-		return openS3(u, transport)
+		return openS3(u, transport, new(awsChain))
 	case "azblob":
 		return openAzure(u, cfg.AzureConnection, transport)
 	}

@@ -80,7 +80,7 @@ func openInMemory(t *testing.T, location string, handle http.HandlerFunc) Bucket
 	if transport := serveInMemory(t, handle); err == nil && u.Scheme == "azblob" {
 		b, err = openAzure(u, "AccountName=a;AccountKey=a2V5;BlobEndpoint=https://store.test", transport)
 	} else if err == nil {
-		b, err = openS3(u, transport)
+		b, err = openS3(u, transport, &awsChain{client: &http.Client{Transport: transport}})
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -39,12 +39,11 @@ type s3Service struct {
 }
 
 // openS3 opens s3://BUCKET/PREFIX or gs://BUCKET/PREFIX.
-func openS3(u *url.URL, transport http.RoundTripper) (Bucket, error) {
+func openS3(u *url.URL, transport http.RoundTripper, chain *awsChain) (Bucket, error) {
 	o, err := parseS3Options(u)
 	if err != nil {
 		return nil, err
 	}
-	chain := &awsChain{transport: transport}
 	keys := credentials.New(chain)
 	transport = watchedTransport{transport}
 	if o.endpoint.Path != "" {

@@ -2,6 +2,7 @@ package objectstore
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net/url"
@@ -46,14 +47,12 @@ func parseS3Options(u *url.URL) (o s3Options, err error) {
 	if endpoint == "" && u.Scheme == "gs" {
 		endpoint = googleHost
 	}
-	// Keys in variables work without the files. Otherwise, awsChain reports this error.
-	profile, _ := loadAWSProfile()
 	if endpoint == "" {
-		// The region of the AWS tools applies only to their endpoint. In Amazon S3, it is often that of
-		// the machine and not that of the bucket.
-		if endpoint, source = profile.endpoint("s3"); endpoint != "" {
-			o.region, style = cmp.Or(o.region, profile.region()), cmp.Or(style, profile.get("s3.addressing_style"))
+		configured, err := configuredEndpoint(context.Background())
+		if err != nil {
+			return o, err
 		}
+		endpoint, source, o.region = configured.url, configured.source, cmp.Or(o.region, configured.region)
 	}
 	if o.endpoint, err = parseEndpoint(cmp.Or(endpoint, amazonHost), insecure); err != nil {
 		return o, fmt.Errorf("%s %w", source, err)

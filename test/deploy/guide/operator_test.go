@@ -57,7 +57,7 @@ func (o operator) shell(ctx context.Context, script string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "bash", "-e", "-o", "pipefail", "-c", "docker() { :; }\n"+script)
 	cmd.Dir, cmd.SysProcAttr = *dir, harness.OwnGroup()
 	cmd.Env = []string{"PATH=" + o.path("bin") + ":" + os.Getenv("PATH"), "HOME=" + *dir, "KUBECONFIG=" + *kubeconfig,
-		"REGISTRY=" + registry, "CONTAINERD_NAMESPACE=k8s.io"}
+		"REGISTRY=" + registry, "CONTAINERD_NAMESPACE=k8s.io", "AWS_EC2_METADATA_DISABLED=true"}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	return cmd
 }
