@@ -2,7 +2,6 @@ package jointoken
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/hkdf"
 	"crypto/rand"
 	"crypto/sha256"
@@ -46,8 +45,8 @@ func New() string {
 // uses the first token and accepts all of them.
 func Parse(content []byte) (Tokens, error) {
 	text := textfile.Decode(content)
-	if textfile.IsRichText(text) {
-		return Tokens{}, errors.New("the file is " + textfile.OtherFormat(text))
+	if err := textfile.CheckSecrets(text); err != nil {
+		return Tokens{}, err
 	}
 	secrets, err := split(text)
 	literal, literalErr := split(content)
@@ -55,13 +54,13 @@ func Parse(content []byte) (Tokens, error) {
 		return Tokens{}, textfile.Explain(err, text)
 	}
 	t := Tokens{Warning: textfile.SecretWarning(text), secrets: secrets, literal: literal}
-	if literalErr == nil && (err != nil || !utf8.Valid(text)) { // The file has random bytes.
+	if literalErr == nil && (err != nil || bytes.ContainsRune(text, utf8.RuneError)) { // The file has random bytes.
 		t.secrets = literal
 	}
 	if t.Warning == "" && literalErr == nil &&
 		!bytes.Equal(bytes.TrimPrefix(literal[0], []byte(textfile.Mark)), t.secrets[0]) {
-		t.Warning = "the file is " + cmp.Or(textfile.Encoding(content), "a text with CR at the ends of lines") +
-			", so that only nodes with the same bytes accept this node; save it as UTF-8 on all nodes at the same time"
+		t.Warning = "the file is UTF-16, or has CR at the ends of lines, " +
+			"so that only nodes with the same bytes accept this node; save it as UTF-8 on all nodes at the same time"
 	}
 	return t, nil
 }

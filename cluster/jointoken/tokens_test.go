@@ -106,6 +106,16 @@ func TestVariantsOfAFileHaveTheSameTokens(t *testing.T) {
 	}
 }
 
+func TestAFileThatIsNotPlainTextIsRefused(t *testing.T) {
+	files := textfiletest.Unsupported(jointoken.New() + "\n")
+	files["RTF"] = `{\rtf1\ansi\ansicpg1252\cocoartf2761` + "\n" + jointoken.New() + "}"
+	for name, content := range files {
+		if _, err := jointoken.Parse([]byte(content)); err == nil {
+			t.Errorf("%s: got no error", name)
+		}
+	}
+}
+
 func TestFilesOfTheLastReleaseKeepTheirKeys(t *testing.T) {
 	token := jointoken.New()
 	for name, content := range map[string]string{

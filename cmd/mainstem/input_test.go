@@ -226,11 +226,11 @@ func TestVariantsOfAnExportAreImported(t *testing.T) {
 		packed.String()[:packed.Len()-2]:                   "damaged",
 		strings.Replace(export, "ü", "\xfc", 1):            "not UTF-8",
 		strings.Replace(export, `"closed"`, "“closed”", 1): "typographic quotation mark",
-		strings.Replace(export, "\n]}", ",]}", 1):          "remove the comma",
-		"PK\x03\x04":               "zip",
-		`{\rtf1\ansi ` + export:    "rich text",
-		"\xff\xfe\x1f\x00\xef\x00": "gzip",
-		`"sword"`:                  "found a text",
+		strings.Replace(export, "\n]}", ",]}", 1):          "invalid character",
+		"PK\x03\x04":            "invalid character",
+		`{\rtf1\ansi ` + export: "invalid character",
+		textfiletest.Unsupported(export)["UTF-32"]: "a null byte",
+		`"sword"`: "found a text",
 	} {
 		wantFailure(t, base, content, []string{"import"}, cause, "nothing was imported")
 	}

@@ -3,6 +3,7 @@ package textfile
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -14,34 +15,21 @@ import (
 	"github.com/pelletier/go-toml/v2"
 )
 
-// FormatBytes is the length of the start of a file by which OtherFormat recognises it.
-const FormatBytes = 512
+const richText = "rich text (RTF); save it as plain text, in TextEdit with Format > Make Plain Text"
 
-// OtherFormat names the format of a file that is not plain text, with the remedy. It returns "" for text and for
-// unknown formats.
-func OtherFormat(text []byte) string {
-	head := string(text[:min(len(text), FormatBytes)])
-	for start, name := range map[string]string{
-		"\x1f\x8b": "gzip", "PK\x03\x04": "zip", "\x28\xb5\x2f\xfd": "zstd", "\xfd7zX": "xz", "BZh91AY": "bzip2",
-	} {
-		if strings.HasPrefix(head, start) {
-			return "compressed with " + name + "; unpack it"
-		}
-	}
+func isRichText(text []byte) bool { return bytes.HasPrefix(text, []byte(`{\rtf1`)) }
+
+// CheckSecrets returns an error unless a decoded file of secrets is plain text or random bytes. No parser would notice
+// another format, and the first lines of RTF are the same in all files, so anybody could use them.
+func CheckSecrets(text []byte) error {
 	switch {
-	case IsRichText(text):
-		return "rich text (RTF); save it as plain text, in TextEdit with Format > Make Plain Text"
-	case strings.HasPrefix(head, "\x1f"):
-		return "gzip that was converted to text, as > of PowerShell does; create it again without >"
-	case strings.Contains(head, "\x00ustar"):
-		return "a tar archive; unpack it"
+	case isRichText(text):
+		return errors.New("the file is " + richText)
+	case utf8.Valid(text) && bytes.IndexByte(text, 0) >= 0:
+		return errors.New("the file contains " + nameOfFirst([]byte{0}))
 	}
-	return ""
+	return nil
 }
-
-// IsRichText reports whether text is RTF, the default format of TextEdit. Never read secrets from it: its first
-// lines are the same in all files, so anybody could use them.
-func IsRichText(text []byte) bool { return bytes.HasPrefix(text, []byte(`{\rtf1`)) }
 
 // Unusual names the first invisible or typographic character of text, with the remedy. It returns "" if there
 // is none.
@@ -63,7 +51,7 @@ func nameOfFirst(text []byte) string {
 	case c == utf8.RuneError && size == 1:
 		return "a byte that is not UTF-8; save the file as UTF-8"
 	case c == 0:
-		return "a null byte, as in binary data or in UTF-16 that >> of PowerShell has added; save the file as UTF-8"
+		return "a null byte, as in binary data, UTF-32, or UTF-16 without a byte order mark; save the file as UTF-8"
 	case c == '\uFEFF':
 		return named("a byte order mark", "remove it")
 	case c == '\u00A0', c == '\u2007', c == '\u202F':
@@ -94,8 +82,8 @@ func Explain(err error, text []byte) error {
 	if err == nil {
 		return nil
 	}
-	if format := OtherFormat(text); format != "" {
-		return fmt.Errorf("%w; the file is %s", err, format)
+	if isRichText(text) {
+		return fmt.Errorf("%w; the file is %s", err, richText)
 	}
 	number := 0
 	for line := range bytes.Lines(text) {
@@ -109,27 +97,13 @@ func Explain(err error, text []byte) error {
 	return err
 }
 
-// ExplainPEM is Explain for a PEM file. Package pem skips a block that is damaged or indented.
+// ExplainPEM is Explain for a PEM file. Package pem silently skips a block that is damaged or indented.
 func ExplainPEM(err error, text []byte) error {
-	if err != nil && indentedPEM.Match(text) {
-		return fmt.Errorf("%w; the line with BEGIN is indented or quoted; remove the text before its dashes", err)
-	}
-	if err != nil && bytes.Contains(text, []byte(`-----\n`)) {
-		return fmt.Errorf(`%w; the file has \n in place of line breaks; replace them`, err)
-	}
-	if err != nil && joinedPEM.Match(text) {
-		return fmt.Errorf("%w; line breaks are missing; put BEGIN and END with their dashes on lines of their own", err)
-	}
-	if err != nil && len(text) > 1 && text[0] == 0x30 && !utf8.Valid(text) { // begins with a sequence of ASN.1
-		return fmt.Errorf("%w; the file is binary (DER or PKCS #12); convert it to PEM with openssl", err)
+	if block, _ := pem.Decode(text); err != nil && block == nil {
+		err = fmt.Errorf("%w; PEM needs BEGIN and END on lines of their own, without indentation or quotes", err)
 	}
 	return Explain(err, text)
 }
-
-var (
-	indentedPEM = regexp.MustCompile(`(?m)^[ \t"'>]+-----BEGIN`)
-	joinedPEM   = regexp.MustCompile(`-----(BEGIN|END) [A-Z0-9 ]+-----[ \t]*[-\w]`)
-)
 
 // SecretWarning returns a warning about the first line of a file with one secret per line that is probably not
 // meant as it is written. It returns "" if there is none.
@@ -174,22 +148,17 @@ func syntaxError(text []byte, at int, message string) *SyntaxError {
 	line, _, _ := bytes.Cut(text[start:], []byte("\n"))
 	e := &SyntaxError{bytes.Count(text[:at], []byte("\n")) + 1, utf8.RuneCount(text[start:at]) + 1, message}
 	switch name := nameOfFirst(text[at:]); {
-	case OtherFormat(text) != "":
-		e.Cause = "the input is " + OtherFormat(text)
+	case isRichText(text):
+		e.Cause = "the input is " + richText
 	case name != "":
 		e.Cause = "found " + name
-	case bytes.HasPrefix(bytes.TrimSpace(line), []byte("```")):
-		e.Cause = "found a code fence of Markdown; remove this line and the closing one"
 	case Unusual(line) != "":
 		e.Cause += "; the line contains " + Unusual(line)
 	}
 	return e
 }
 
-const (
-	incomplete    = "the JSON is incomplete"
-	trailingComma = "JSON has no comma after the last element; remove the comma"
-)
+const incomplete = "the JSON is incomplete"
 
 // CheckJSON returns a *SyntaxError unless text is one JSON value in UTF-8.
 func CheckJSON(text []byte) error {
@@ -220,42 +189,19 @@ func explainJSON(text []byte) error {
 		return &SyntaxError{1, 1, "the text is empty"}
 	case strings.HasPrefix(message, "unexpected end"):
 		return syntaxError(text, len(bytes.TrimRight(text, "\r\n")), incomplete)
-	case text[at] == '/' || text[at] == '#':
-		message = "JSON cannot have comments; remove the comment"
-	case text[at] == '\'':
-		message = `JSON needs double quotation marks; replace ' with "`
-	case (text[at] == ']' || text[at] == '}') && bytes.HasSuffix(bytes.TrimSpace(text[:at]), []byte(",")):
-		message = trailingComma
 	}
 	return syntaxError(text, at, message)
 }
 
-// commaBeforeBracket omits braces, because a comma before one can also mean that a field has no value.
-var commaBeforeBracket = regexp.MustCompile(`^\s*,\s*]`)
-
-// ExplainDecoder returns the cause of an error of d in words if the text that d has not consumed shows it, and
-// otherwise err.
-func ExplainDecoder(err error, d *json.Decoder) error {
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+// ExplainStream is Explain for the error of a decoder, which has only the text that it has not consumed.
+func ExplainStream(err error, d *json.Decoder) error {
+	switch {
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return errors.New(incomplete)
-	}
-	if !errors.As(err, new(*json.SyntaxError)) {
-		return err
-	}
-	rest, _ := io.ReadAll(d.Buffered()) // Memory has no read errors.
-	var syntax *SyntaxError
-	// Go 1.27's decoder stops before the separator, and Go 1.26's after it.
-	atTrailingComma := commaBeforeBracket.Match(rest)
-	rest = bytes.TrimLeft(rest, ",: \t\r\n")
-	switch message := err.Error(); {
-	case strings.HasPrefix(message, "unexpected end"):
-		return errors.New(incomplete)
-	case atTrailingComma,
-		strings.HasPrefix(message, "invalid character ']' looking for beginning of value"),
-		strings.HasPrefix(message, "invalid character '}' looking for beginning of object key"):
-		return errors.New(trailingComma)
-	case len(rest) > 0 && errors.As(CheckJSON(rest), &syntax) && syntax.Cause != incomplete && !strings.HasPrefix(syntax.Cause, "invalid"):
-		return errors.New(syntax.Cause)
+	case errors.As(err, new(*json.SyntaxError)):
+		rest, _ := io.ReadAll(d.Buffered()) // Memory has no read errors.
+		line, _, _ := bytes.Cut(bytes.TrimLeft(rest, ", \t\r\n"), []byte("\n"))
+		return Explain(err, line)
 	}
 	return err
 }

@@ -26,7 +26,7 @@ func TestVariantsGiveTheCleanText(t *testing.T) {
 	}
 	for content, want := range map[string]string{
 		"": "", "1": "1", "a\r\nb\rc\r": "a\nb\nc\n", "\uFEFFa\r\n\uFEFFb": "a\nb", "a\uFEFFb": "a\uFEFFb",
-		"Zo\xeb": "Zo\xeb", "\xff\xfea\x00b": "a\xff", "\xff\xfea\x00\x00\xd8": "a\xff", "\xff\xfe": "",
+		"Zo\xeb": "Zo\xeb", "\xff\xfea\x00b": "a\uFFFD", "\uFEFFZo\xeb": "Zo\xeb", "\xff\xfe": "",
 	} {
 		if got := string(textfile.Decode([]byte(content))); got != want {
 			t.Errorf("%q: got %q, want %q", content, got, want)
@@ -53,7 +53,7 @@ func TestReaderDoesNotWaitAfterALine(t *testing.T) {
 }
 
 func TestReaderReturnsErrors(t *testing.T) {
-	for _, content := range []string{"", "a", "a\r", "\xff\xfea\x00"} {
+	for _, content := range []string{"", "a", "\xff\xfea\x00"} {
 		in := io.MultiReader(strings.NewReader(content), iotest.ErrReader(io.ErrClosedPipe))
 		if _, err := io.ReadAll(textfile.NewReader(in)); !errors.Is(err, io.ErrClosedPipe) {
 			t.Errorf("%q: got %v", content, err)
@@ -75,18 +75,15 @@ func TestErrorsNameTheCauseAndNoSecret(t *testing.T) {
 		{ofTOML, `a = "C:\Users\7777"`, "for a backslash"},
 		{ofTOML, `{\rtf1\ansi 7777}`, "rich text"},
 		{textfile.CheckJSON, `{\rtf1\ansi 7777}`, "rich text"},
-		{textfile.CheckJSON, "\x1f\x8b\x087777", "compressed with gzip"},
-		{textfile.CheckJSON, "7777.json\x00\x00ustar", "a tar archive"},
 		{ofPEM, `{\rtf1\ansi 7777}`, "rich text"},
-		{ofPEM, "\x30\x82\x017777", "DER"},
-		{ofPEM, "-----BEGIN PRIVATE KEY----- 7777 -----END PRIVATE KEY-----\n", "line breaks are missing"},
-		{ofPEM, "7777\n-----END CERTIFICATE----------BEGIN CERTIFICATE-----\n", "line breaks are missing"},
+		{ofPEM, "-----BEGIN PRIVATE KEY----- 7777 -----END PRIVATE KEY-----\n", "on lines of their own"},
+		{textfile.CheckSecrets, `{\rtf1\ansi 7777}`, "rich text"},
+		{textfile.CheckSecrets, "7777\x00", "a null byte"},
 		{ofTOML, "a = 1\nb = “7777”\n", "f:2:5: found a typographic quotation mark (U+201C)"},
 		{ofTOML, "b = \"7777”\n", "a typographic quotation mark (U+201D)"},
 		{ofTOML, "a = 1\nb\u00a0= 7777\n", "f:2:2: found a no-break space"},
 		{ofTOML, "# Zo\xeb\n", "a byte that is not UTF-8"},
 		{ofTOML, "a = 1\nb\x00 \x00=\x00", "a null byte"},
-		{ofTOML, "```toml\na = 1\n```\n", "f:1:1: found a code fence"},
 		{ofTOML, "a = 77777777777777777777777777777777\n", "f:1:5: "},
 		{ofTOML, "a = 7777e77777777\n", "f:1:5: "},
 		{ofTOML, "a = 7777abcdef\n", "f:1:"},
@@ -94,9 +91,7 @@ func TestErrorsNameTheCauseAndNoSecret(t *testing.T) {
 		{textfile.CheckJSON, "{\n\"ë\":\u200b7777}", "line 2, column 5: found a zero-width space"},
 		{textfile.CheckJSON, "[\"7777\xeb\"]", "line 1, column 7: found a byte that is not UTF-8"},
 		{textfile.CheckJSON, "[–7777]", "found a typographic dash"},
-		{textfile.CheckJSON, "[7777,\n]", "line 2, column 1: JSON has no comma after the last element"},
-		{textfile.CheckJSON, "// 7777\n1", "cannot have comments"},
-		{textfile.CheckJSON, "['7777']", "double quotation marks"},
+		{textfile.CheckJSON, "[7777,\n]", "line 2, column 1: invalid character ']'"},
 		{textfile.CheckJSON, "[7777\n", "line 1, column 6: the JSON is incomplete"},
 		{textfile.CheckJSON, "\n", "empty"},
 		{ofAny, "7777\u00ad\n", "invalid; it contains a soft hyphen"},

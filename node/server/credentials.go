@@ -191,8 +191,8 @@ func signedURLSecrets(a settings.Auth, log *slog.Logger) ([][]byte, error) {
 // written. An application that reads the same file may sign with either form.
 func parseSigningSecrets(source string, content []byte, log *slog.Logger) ([][]byte, error) {
 	text := textfile.Decode(content)
-	if textfile.IsRichText(text) {
-		return nil, fmt.Errorf("%s is %s", source, textfile.OtherFormat(text))
+	if err := textfile.CheckSecrets(text); err != nil {
+		return nil, fmt.Errorf("%s: %w", source, err)
 	}
 	clean, err := splitSigningSecrets(text, strings.TrimSpace)
 	literal, literalErr := splitSigningSecrets(content, func(line string) string { return strings.TrimRight(line, "\r\n") })

@@ -196,6 +196,9 @@ func (s *serverImport) readNames(ctx context.Context, texts []string) (names []s
 			if !utf8.Valid(lines.Bytes()) || bytes.IndexByte(lines.Bytes(), 0) >= 0 {
 				return nil, fmt.Errorf("--names %s: a line contains %s", s.namesFile, textfile.Unusual(lines.Bytes()))
 			}
+			if bytes.IndexByte(bytes.TrimSpace(lines.Bytes()), '\r') >= 0 {
+				return nil, fmt.Errorf("--names %s: the lines end with CR; save the file with LF or CRLF", s.namesFile)
+			}
 			if line := strings.TrimSpace(strings.TrimPrefix(lines.Text(), textfile.Mark)); line != "" {
 				texts = append(texts, line)
 			}

@@ -397,8 +397,8 @@ func (u *upload) sendBytes(ctx context.Context, input batches) error {
 		if isInterrupted(ctx, err) {
 			return interruptedError(u.state.Position)
 		}
-		if u.state.Position == 0 && strings.HasPrefix(u.contentType, "text/") && textfile.Encoding(batch) != "" {
-			u.note("warning: the input is %s, and the stream stores its bytes unchanged", textfile.Encoding(batch))
+		if u.state.Position == 0 && strings.HasPrefix(u.contentType, "text/") && textfile.HasMark(batch) {
+			u.note("warning: the input has a byte order mark and may be UTF-16, and the stream stores its bytes unchanged")
 		}
 		if err == nil && input.lines {
 			var count int

@@ -261,7 +261,7 @@ func eachElement(text io.Reader, use func(message []byte, end int64) error) erro
 		err = errDataTooLong
 	}
 	if err != nil {
-		return fmt.Errorf("element %d of the array: %w", number, textfile.ExplainDecoder(err, d))
+		return fmt.Errorf("element %d of the array: %w", number, textfile.ExplainStream(err, d))
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return errors.New("the input continues after the array; for one message per line, add --lines")

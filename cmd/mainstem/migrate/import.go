@@ -142,10 +142,6 @@ func (e *Export) decoder() (*json.Decoder, error) {
 		}
 		in = bufio.NewReader(unpacked)
 	}
-	head, _ := in.Peek(textfile.FormatBytes)
-	if format := textfile.OtherFormat(textfile.Decode(head)); format != "" {
-		return nil, errors.New("the file is " + format)
-	}
 	return json.NewDecoder(textfile.NewReader(in)), nil
 }
 
@@ -182,7 +178,7 @@ func (e *Export) eachStream(read func(index int, r *streamReader) error) error {
 		return skipValue(d)
 	})
 	if err != nil && !e.checked { // Later errors come from the handler.
-		err = textfile.ExplainDecoder(err, d)
+		err = textfile.ExplainStream(err, d)
 	}
 	if err != nil {
 		return fmt.Errorf("near byte %d of the export: %w", d.InputOffset(), err)
