@@ -20,16 +20,10 @@ def start_runs(**_: object) -> None:
 
 
 mainstem = Mainstem(os.environ["DS_URL"].split(","), token=os.environ.get("DS_TOKEN"))
-chats = Chats(
-    mainstem,
-    file_urls=[],
-    max_body_bytes=8 * 2**20,
-    max_context_bytes=8 * 2**20,
-)
+chats = Chats(mainstem)
 runs = Runs(
     chats,
     model,
     folder="runs/chat/",
-    model_retry_seconds=300,
     job=take_run.delay,
 )

@@ -13,8 +13,7 @@ from starlette.convertors import PathConvertor, register_url_convertor
 from mainstem import Chats, Mainstem, ModelRun, parts, path
 
 mainstem = Mainstem(os.environ["DS_URL"].split(","), token=os.environ.get("DS_TOKEN"))
-limit = 8 * 2**20
-chats = Chats(mainstem, file_urls=[], max_body_bytes=limit, max_context_bytes=limit)
+chats = Chats(mainstem)
 app = FastAPI()
 
 

@@ -27,14 +27,13 @@ tests=(
   public/test_writer.py::test_a_stop_{cancels_a_silent_model,does_not_interrupt_the_cleanup_of_a_model}
   public/test_writer.py::test_{appends_the_will_if_the_block_fails_or_is_cancelled,closing_the_client_ends_its_writers_and_readers}
   public/asgi/test_changes.py::test_poll_seconds_limits_each_wait
-  public/asgi/test_protocol.py::test_{handler_outlives_its_client,failed_generator_of_fastapi_is_not_complete}
+  public/asgi/test_resumable.py
   private/test_connection.py::test_a_cancelled_aclose_leaves_no_socket
   # Threads, forks and gevent
   public/test_blocking.py private/test_tasks.py
   # A chat
   public/asgi/test_answer.py::test_{model_gets_the_history_and_the_fields_of_the_tab,stop_cancels_the_model_once}
   public/asgi/test_answer.py::test_{blocking_model_sees_a_stop_between_two_values,silent_model_fails}
-  public/asgi/test_resume.py::test_stop_reaches_a_silent_model
   # A continued run
   public/asgi/test_runs.py::test_{hand_over_interrupts_a_tool_after_the_grace,blocking_server_continues_a_run}
 )

@@ -69,7 +69,7 @@ async def measure(cluster: Cluster) -> bool:
 async def measure_first_token(cluster: Cluster) -> bool:
     app = chat_app(Model(allowed=10))
     async with environments_of(cluster) as environments, environments["latency"].connect() as far:
-        workers = [Worker(app), Worker(Resumable(app, mainstem=far, paths=["/chat"]))]
+        workers = [Worker(app), Worker(Resumable(app, mainstem=far, paths=["/chat"], owner=lambda _: "bench"))]
         times: list[list[float]] = [[], []]
         async with aiohttp.ClientSession() as session:
             for _ in range(ROUNDS):

@@ -16,6 +16,7 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).with_name("public")))
 
 import redis
+from jobs import reserve
 
 from mainstem.blocking import Chats, Mainstem
 
@@ -47,8 +48,8 @@ def compare(client: Mainstem, rival: redis.Redis) -> bool:
     chats, streams = Chats(client), {}
 
     def write(name: str, tokens: Iterator[str]) -> None:
-        id = chats.reserve(name)
-        chats.write(name, id, tokens)
+        id = reserve(chats, name)
+        write(chats, name, id, tokens)
         streams[name] = f"{name}/answers/{id}"
 
     def add(name: str, tokens: Iterator[str]) -> None:

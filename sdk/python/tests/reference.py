@@ -21,7 +21,7 @@ import griffe
 
 SOURCE = Path(__file__).parents[1] / "src"
 DOCS = Path(__file__).parents[3] / "docs"
-PAGES = ["python.md", "python-chats.md", "resumable.md"]
+PAGES = ["python.md", "python-chats.md"]
 
 ENTRY = re.compile(r"^### `([\w.]+)`\n.*?(?=^###? |\Z)", re.MULTILINE | re.DOTALL)
 SHARED = re.compile(r"As in (\[`[\w.]+`\]\(#\w+\))\.")
@@ -31,8 +31,8 @@ TYPES = {
     "mainstem._chats.attempts.runs.AsyncChats": "Chats",
     "mainstem._chats.run.model_call.Model": "Callable[[ModelRun], Iterable | AsyncIterable]",
     "mainstem._writer.WriterContext": "AsyncContextManager[Writer]",
-    "mainstem.asgi._http.App": "ASGIApp",
-    "mainstem._chats.routes.responses.Scope": "ASGIScope",
+    "mainstem.asgi.App": "ASGIApp",
+    "mainstem.asgi.Scope": "ASGIScope",
 }
 
 

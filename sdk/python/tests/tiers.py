@@ -10,7 +10,6 @@ RELEASE = {
     "public/asgi/test_celery_runs.py",
     "public/asgi/test_continued_answers.py",
     "public/asgi/test_endings.py",
-    "public/asgi/test_frameworks.py",
     "public/asgi/test_graph_state.py",
     "public/asgi/test_graph_threads.py",
     "public/asgi/test_graph_tools.py",
@@ -37,20 +36,16 @@ RELEASE = {
     "public/asgi/test_converters.py::test_loop_of_the_manual_keeps_all_calls_of_a_response",
     "public/asgi/test_files.py::test_guide_for_attachments",
     "public/asgi/test_guides.py",
-    "public/asgi/test_older_interfaces.py",
     "public/asgi/test_runs.py::test_loop_of_the_manual_repeats_a_call_only_with_its_approval",
     "private/test_database.py",
     "private/test_package.py::test_installs_outside_the_checkout",
     "private/test_package.py::test_manual_and_extras_name_the_tested_versions",
     "private/test_reference.py",
     # Deploys that mix releases
-    "private/test_deploy.py",
-    "private/test_mixed_graphs.py",
     "private/test_mixed_releases.py",
     # Long fault scenarios and large data
     "public/test_restore.py",
     "public/test_sessions.py::test_a_large_item_survives_a_killed_leader",
-    "public/asgi/test_resume.py::test_killed_worker_ends_the_answer",
     "public/asgi/test_run_faults.py",
     "private/test_backlog.py",
     "private/test_kept_events.py",
@@ -65,8 +60,7 @@ RELEASE = {
 
 # Tests in those files that CI runs anyway.
 CI = {
-    # One for each framework, and one real server
-    "public/asgi/test_frameworks.py::test_framework",
+    # One real server
     "public/asgi/test_shutdown.py::test_server_hands_over[async]",
     # One for each kind of fault and ending
     "public/asgi/test_endings.py::test_failure_has_only_a_text_that_the_model_has_yielded",
@@ -76,7 +70,7 @@ CI = {
     "public/asgi/test_browser_input.py::test_route_follows_the_cases",
     "public/asgi/test_browser_input.py::test_one_message_is_of_the_server_unless_a_browser_has_posted_it",
     "public/asgi/test_browser_input.py::test_results_of_a_browser_name_no_file_and_those_of_the_server_stay",
-    "public/asgi/test_browser_input.py::test_answer_of_a_browser_names_no_file",
+    "public/asgi/test_browser_input.py::test_attachment_follows_the_cases",
     "public/asgi/test_browser_input.py::test_steering_message_names_no_file",
     "public/asgi/test_browser_input.py::test_file_urls_takes_only_prefixes_that_end_their_host",
     "public/asgi/test_graph_state.py::test_only_streams_of_backends_have_the_state_and_hidden_messages",

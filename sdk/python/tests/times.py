@@ -9,31 +9,30 @@ import math
 from types import CodeType
 from typing import Any
 
-from mainstem import _times
+from mainstem import Chats, _times
 from mainstem._chats.routes import shutdown
 from mainstem._chats.run import run
 from mainstem._chats.store import chat
-from mainstem.asgi import Resumable
 
 LONG_SECONDS = 100
 
 # After these times, the package gives up or adds something. They are long, because a busy machine would outrun them.
 LIMITS = """
     request_silence live_silence retry impatient first_contact token_call explain will cleanup rescue precedence
-    unlogged stall settle local_run end release known_run blocked keep_alive tool_call flush stop closing
-    middleware_keep_alive shutdown start entry backlog
+    stall settle local_run end release known_run blocked keep_alive tool_call flush
+    middleware_keep_alive start entry backlog
 """.split()  # noqa: SIM905
 # The package only waits for these times, and then looks again. They are ten times shorter.
 PAUSES = """
     backoff backoff_max retry_after_max read_reconnect follow_reconnect in_flight heartbeat tick missing_log watch
-    slow_client response_retry poll_signal spread take_retry take_retry_max runs_signal
+    slow_client poll_signal spread take_retry take_retry_max runs_signal
     late_result late_end check resend resend_max
 """.split()  # noqa: SIM905
 # These are short already, or no test waits for them.
 OTHERS = """
     forbidden_pause signature_age_max keys_age_max keys_age_min writer_pause slot part_slot slot_wait_max collect
-    sharing ticket defer conflict partial missing_run signal_age_max question burst last_send disconnect thread_exit
-    preview ack consumer stream_pause_max wake_max crowded model_gap_max linger fetch_wait grace probe shared_turn
+    sharing ticket defer conflict partial missing_run signal_age_max last_send thread_exit
+    preview ack consumer wake_max crowded model_gap_max linger fetch_wait grace shared_turn
 """.split()  # noqa: SIM905
 # The nodes or the options of the package depend on these, so `scale` skips them.
 FIXED = ["poll_max", "claim", "early_stop", "lease_spare", "upload", "file_spare", "forever", "renewal_max"]
@@ -41,7 +40,7 @@ FIXED += ["journal", "provider_item", "pause_max", "asked_pause_max", "suspect_l
 FIXED += ["take_within_max"]
 
 # These times keep the names that they had in 0.3.0.
-_RENAMED = {"ANNOUNCE_SECONDS": "question", "FREE_ID_SECONDS": "release"}
+_RENAMED = {"FREE_ID_SECONDS": "release"}
 CONSTANTS = {_RENAMED.get(name, name.replace("_SECONDS", "").lower()): name for name in vars(_times) if name.isupper()}
 DEFAULTS: dict[str, float] = {name: getattr(_times, constant) for name, constant in CONSTANTS.items()}
 
@@ -79,9 +78,9 @@ def has_runs() -> bool:
     return any((code := _code_of(task)) and code.co_filename == run.__file__ for task in asyncio.all_tasks())
 
 
-def runs_of(worker: Resumable) -> dict[str, bool]:
+def runs_of(chats: Chats) -> dict[str, bool]:
     """Returns the ID of each run of a worker, and whether it waits for another. No response shows this in time."""
-    return {one.turn.id: one.state is run.State.WAITING for runs in worker._runs._runs.values() for one in runs}
+    return {one.turn.id: one.state is run.State.WAITING for runs in chats._runs._runs.values() for one in runs}
 
 
 def _code_of(task: asyncio.Task[Any]) -> CodeType | None:

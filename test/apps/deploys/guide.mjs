@@ -17,7 +17,7 @@ const changes = {
   "handler.ts": [["user: userOf,", `$&${tuning}`]],
   "server.py": [
     ...python,
-    ["file_urls=[],", '$& **tuning("lease_seconds"),'],
+    ["Chats(mainstem", '$&, **tuning("lease_seconds")'],
     ["grace_seconds=20", 'grace_seconds=int(os.environ.get("GRACE_SECONDS", 20))'],
   ],
   // The model of jobs.md yields only text, and that guide logs no attempts.

@@ -2,7 +2,6 @@
 
 from ._chat_client import Chats
 from ._chats.attempts.runs import AttemptStart, Runs
-from ._chats.compat import pickles as _pickles
 from ._chats.format.views import Branch, ChatEntry, ChatList, History
 from ._chats.routes.applications import AnswerResponse
 from ._chats.run.model_call import ModelRun
@@ -28,6 +27,7 @@ from .errors import (
     TokenExpiredError,
     UnavailableError,
     WebhookError,
+    WriterFailedError,
     WrongUrlError,
 )
 
@@ -73,9 +73,8 @@ __all__ = [
     "WakeStream",
     "WebhookError",
     "Writer",
+    "WriterFailedError",
     "WrongUrlError",
     "create_token",
     "path",
 ]
-
-_pickles.keep_names(__name__)

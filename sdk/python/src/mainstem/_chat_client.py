@@ -2,30 +2,27 @@
 
 import asyncio
 import weakref
-from collections.abc import AsyncGenerator, AsyncIterable, Callable, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import replace
-from typing import Any, Literal, overload
+from typing import Any
 
 from . import _times
-from ._chats.attempts.reservation import Reservation, reserve
+from ._chats.attempts.reservation import Reservation
 from ._chats.attempts.runs import Runs
-from ._chats.attempts.start import Plan, checked_data
-from ._chats.format.options import BODY_BYTES_MAX, FILE_BYTES_MAX, Options, Overlap, check_deadline
-from ._chats.format.request import ChatRequest, check_other_fields, message_of
+from ._chats.attempts.start import checked_data
+from ._chats.format.input.readable import readable_message
+from ._chats.format.options import BODY_BYTES_MAX, CONTEXT_BYTES_MAX, FILE_BYTES_MAX, Options, Overlap
+from ._chats.format.request import check_other_fields, message_of
 from ._chats.format.views import Branch, ChatList, History
-from ._chats.jobs import sending
-from ._chats.jobs.job import AttemptOutcome, Job, JobOutcome
-from ._chats.jobs.sending import SendJob
 from ._chats.log import metadata, summary
-from ._chats.routes import event_source, frameworks, serve, servers
-from ._chats.routes.answering import Answering, failure_of_refusal, refusal_of_files, stored_format
-from ._chats.routes.applications import AnswerResponse, response_of, until_disconnect
+from ._chats.routes import frameworks, serve, servers
+from ._chats.routes.answering import Answering, refusal_of_files, stored_format
+from ._chats.routes.applications import response_of, until_disconnect
 from ._chats.routes.errors import reply_to_error
 from ._chats.routes.naming import id_in_path, is_folder, name_in
-from ._chats.routes.request import chat_and_question, chat_for, is_body, request_of
-from ._chats.routes.responses import Reply, Request, header
-from ._chats.run.compat.unlogged import UnloggedRun
+from ._chats.routes.request import chat_and_question, request_of
+from ._chats.routes.responses import Reply, Request
 from ._chats.run.declared import DeclaredFormat, check_format, encoder_of
 from ._chats.run.local_runs import LocalRuns
 from ._chats.run.model_call import Model, ModelCall, check_model
@@ -38,8 +35,7 @@ from ._chats.store.listing import Lister
 from ._client import Mainstem
 from ._connection import impatiently
 from ._messages import listed
-from ._tasks import keep
-from .errors import ConflictError, InvalidRequestError
+from .errors import InvalidRequestError
 
 
 class Chats:
@@ -68,19 +64,14 @@ class Chats:
     Most methods take the whole name of a chat as their first argument. The methods do not check who owns a chat. So
     always build the name from the user of the request: `path("users/{}/chats/{}", user.id, id)`.
 
-    The JavaScript package and the middleware [`Resumable`](resumable.md) store chats in the same format, so all
-    three can share them.
+    The model gets the earlier messages from the store, which limits
+    [what a browser can add](chat-behaviour.md#what-a-browser-can-add). The JavaScript package stores chats in the same
+    format, so both can share them.
 
     If no node is reachable, a method raises an error after five seconds, or returns a response with status 503. If
     you have set `retry_seconds` on the client, it tries for that time instead.
 
     Args:
-        context: Where the model gets the earlier messages of the chat. With `"store"`, they come from the stored
-            history. This limits [what a browser can add](chat-behaviour.md#what-a-browser-can-add).
-
-            With `"page"`, the model gets the messages of the request if the browser sends them all, as a plain
-            `useChat` does. **A browser can then [invent a history](older-interfaces.md#messages-from-the-browser),
-            including approvals of tools.**
         context_turns: The largest number of user messages, each with its answer, that
             [a model gets](chat-behaviour.md#what-a-model-gets) from the history. [`load_older`](#modelrunload_older)
             loads more.
@@ -88,9 +79,8 @@ class Chats:
             one call of `load_older` adds. A page of the history has the same limit, and a larger user message gets
             status 413. A model and a page always get at least one turn.
 
-            With `None`, a model has no limit, and the page that a tab gets has 32 MiB. Set it if you do not trust
-            your users, because each request holds these bytes [in memory](limits.md#the-memory-of-your-server).
-            8 MiB hold a long book.
+            Each request holds these bytes [in memory](limits.md#the-memory-of-your-server). The default holds a long
+            book.
         page_tools: The names of all tools that run in the browser. The server accepts a result from a browser only
             for these tools.
 
@@ -102,12 +92,8 @@ class Chats:
         lease_seconds: If the server that writes an answer dies, the answer ends as `lost` after this time. With
             [`Runs`](#runs-that-continue), another server continues it instead. A blocked event loop looks like a
             dead server, so raise the value if your code can block the loop for seconds.
-        deadline_seconds: The answer of a [job](#jobs) ends as `lost` if no worker has worked on it for this time.
-            The value [must cover the wait in your queue](older-interfaces.md#choose-the-deadline), and can be at
-            most 86400.
         ttl_seconds: Each answer has a stream with its events, from which browsers resume it. The server deletes this
-            stream after this time without use. The message in the history stays. The value must be at least
-            `deadline_seconds`.
+            stream after this time without use. The message in the history stays.
         history_ttl_seconds: The server deletes the history of a chat after this time without a read or a write. The
             value applies to the chats that this object creates. With `None`, the package sets no TTL.
         poll_seconds: An open tab follows its chat with requests that wait for a change. This is the longest time
@@ -116,51 +102,44 @@ class Chats:
             hold in this process. Further chats are checked each second. `None` means no limit while the nodes have
             room, and otherwise 32.
         max_body_bytes: The size of the largest JSON body that `answer` and `serve` read from a request. A larger one
-            gets status 413 before it is parsed. The default is high because `useChat` sends all messages with their
-            files in each request. If your route parses the body itself, set the limit of your framework instead.
+            gets status 413 before it is parsed. A plain `useChat` sends all messages with their files in each
+            request, and can need more. If your route parses the body itself, set the limit of your framework instead.
         max_file_bytes: The size of the largest [file](guides/attachments.md) that a chat accepts. For more than 10
             MiB, also raise the setting `limits.max_body_bytes` of the nodes.
-        max_context_file_bytes: The total size of the files that one call of a model gets. `None` means 32 MiB, or
-            twice `max_context_bytes` if that is less. The model gets the newest files, and a short note in place of
+        max_context_file_bytes: The total size of the files that one call of a model gets. `None` means twice
+            `max_context_bytes`, and at most 32 MiB. The model gets the newest files, and a short note in place of
             each older one.
         file_urls: The prefixes of the URLs that a browser may give to a file, besides uploads and data URLs. Your
-            server or the provider downloads such a file. `None` means all URLs and keys, except those of buckets and of
-            files at a provider. **Pass `[]`,** unless you keep
-            [files in your own storage](guides/attachments.md#files-with-a-url). The entry `"providerReference"`
-            permits [files at the provider](chat-behaviour.md#files-that-a-browser-names).
-        finish_tools: Whether an async tool gets [five seconds to finish](chat-behaviour.md#a-stop-while-a-tool-runs)
-            after a stop, like one in a thread. The next answer waits for it. With `False`, a stop cancels it at once.
-
-            In your own loop, a tool runs from its `ToolCall` to its result. The loop then goes on until its next
-            value, so check `run.is_stopped` before each tool.
+            server or the provider downloads such a file, so list only
+            [your own storage](guides/attachments.md#files-with-a-url). The entry `"providerReference"` permits
+            [files at the provider](chat-behaviour.md#files-that-a-browser-names).
+        common_files: The model gets only the attachments that all providers read: PDFs, and PNG, JPEG, GIF and WebP
+            images. A text file becomes a text, and any other file a short note. Pass `False` if your model reads
+            further types, such as audio. A file that its provider rejects then fails each later turn of its chat.
     """
 
     def __init__(
         self,
         mainstem: Mainstem,
         *,
-        context: Literal["page", "store"] = "store",
         context_turns: int = 50,
-        max_context_bytes: int | None = None,
+        max_context_bytes: int = CONTEXT_BYTES_MAX,
         page_tools: Sequence[str] | None = None,
         max_body_bytes: int = BODY_BYTES_MAX,
         max_file_bytes: int = FILE_BYTES_MAX,
         max_context_file_bytes: int | None = None,
-        file_urls: Sequence[str] | None = None,
+        file_urls: Sequence[str] = (),
+        common_files: bool = True,
         silence_seconds: float = 600,
         poll_seconds: float = 25,
         max_live_reads: int | None = None,
         lease_seconds: int = 10,
-        deadline_seconds: int = 60,
         ttl_seconds: int = 86_400,
         history_ttl_seconds: int | None = None,
-        finish_tools: bool = False,
     ) -> None:
         if not isinstance(mainstem, Mainstem):
             raise InvalidRequestError("mainstem is not the client for asyncio. Use mainstem.blocking.Chats with it.")
-        check_deadline(deadline_seconds, ttl_seconds)
         self._mainstem = mainstem
-        self._deadline_seconds = deadline_seconds
         self._options = Options.of(locals())
         self._runs_of_loops: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, LocalRuns]
         self._runs_of_loops = weakref.WeakKeyDictionary()
@@ -171,9 +150,8 @@ class Chats:
         self,
         chat: str,
         question: object,
-        model: Model | Runs | None = None,
+        model: Model | Runs,
         *,
-        job: SendJob | None = None,
         format: DeclaredFormat | None = None,
         overlap: Overlap = "replace",
         data: object = None,
@@ -194,16 +172,16 @@ class Chats:
 
         `question` is usually the request of the hook, `useChat` or a client of AG-UI. The package then reads and
         checks its body, and the model gets it as `run.body`. If your route needs the body itself, pass it as a dict,
-        a Pydantic model with `extra="allow"`, or bytes. `question` can also be a text, or one message of your
-        server, whose [files are not checked](chat-routes.md#user-message-parts). A browser can post a dict
-        that looks like such a message, so prefer the request or its bytes.
+        a Pydantic model with `extra="allow"`, or bytes. All these forms get the
+        [checks for a browser](chat-routes.md#user-message-parts). `question` can also be a text. To store any other
+        message of your server, use [`add_messages`](#chatsadd_messages).
 
         The response has the ID of the answer in its header `Mainstem-Answer`. An invalid body, a conflict and a
         failure of the store get [a status, a reason and a text](chat-routes.md#refusals).
 
         Args:
             model: The [function that yields the answer](#models). Pass a [`Runs`](#runs-that-continue) object in its
-                place if the answer must survive this server. You must pass either `model` or `job`.
+                place if the answer must survive this server.
 
                 The model is called only if the message needs an answer of its own. For example, it is not called if
                 a running answer takes the message.
@@ -211,11 +189,6 @@ class Chats:
                 ```python
                 await chats.answer(name, body, lambda run: llm.stream(run.messages))
                 ```
-            job: A function that sends a task to your queue, in the
-                [older interface for jobs](older-interfaces.md#jobs). It gets the name of the chat and the ID of the
-                answer. `answer` calls it once, and only if the chat has accepted the message.
-
-                If the function raises an exception, the answer ends as `failed`.
             format: [What the model yields](#formats). `None` means `"text"`, unless you pass a `Runs` object that
                 has a format.
             overlap: What a [message during an answer](chat-behaviour.md#a-message-during-an-answer) does: it stops
@@ -232,16 +205,12 @@ class Chats:
         """
         framework = frameworks.calling_framework()
         await frameworks.prepare(framework)
-        call = await self._ask(chat, frameworks.question_of(question), model, job, format, overlap, data)
+        call = await self._ask(chat, frameworks.question_of(question), model, format, overlap, data)
         if isinstance(call, Answering):
-            assert model
             driving = call.call.drive_alone(model._model if isinstance(model, Runs) else model)
             work = frameworks.start_model(framework, driving)
             return frameworks.response_for(framework, response_of(await call.reply(), [work, call.run.task]))
         if isinstance(call, Reservation):
-            if job and call.needs_attempt:
-                # A server can cancel a route whose client has left. The answer must still get its job.
-                await asyncio.shield(keep(asyncio.create_task(sending.send(job, call.run.turn, chat))))
             call = await impatiently(call.reply())
         return frameworks.response_for(framework, response_of(call))
 
@@ -378,7 +347,8 @@ class Chats:
         and the result omits [what no model gets](chat-routes.md#user-message-parts). Call it before you
         convert a history yourself.
         """
-        return await impatiently(self._chat(chat).files.inline([message_of(message) for message in listed(messages)]))
+        inlined = await impatiently(self._chat(chat).files.inline([*map(message_of, listed(messages))]))
+        return [readable_message(message, self._options.common_files) for message in inlined]
 
     async def rename(self, chat: str, title: str) -> None:
         """Sets the title of a chat, which can have up to 256 bytes.
@@ -469,140 +439,6 @@ class Chats:
             async for page in pages:
                 yield page
 
-    async def reserve(
-        self,
-        chat: str,
-        question: object = None,
-        *,
-        format: DeclaredFormat | None = None,
-        overlap: Overlap = "replace",
-        data: object = None,
-    ) -> str:
-        """Stores a user message like `answer`, but returns the ID of the answer in place of a response.
-
-        You then send the job yourself. Use it if no browser has sent the message, or if the browser reads with
-        [`EventSource`](#chatsresponse).
-
-        ```python
-        answer_id = chats.reserve(name, "Write the report for today.", format="text")
-        write_answer.delay(name, answer_id)
-        ```
-
-        Clients can read and stop the answer at once. If the store or the user's quota is full, it raises an
-        [error](python.md#errors) whose `status` is 413.
-
-        The default format differs from that of `answer`. If you pass a text or a message without `format`, the model
-        can yield any JSON values. The history then shows
-        [the text that it finds in them](chat-format.md#other-formats). For the body of a request, the default is
-        `"text"`.
-
-        Args:
-            question: The user message, in any form that `answer` accepts. With `None`, neither a user message nor
-                the answer is added to the history.
-            format, overlap, data: As in [`answer`](#chatsanswer).
-        """
-        format = format or ("text" if is_body(question) else None)
-        if format:
-            check_format(format)
-        plan = Plan(format, self._deadline_seconds, checked_data(data))
-        one = self._chat(chat, lease_seconds=self._deadline_seconds, overlap=overlap)
-        request = ChatRequest() if question is None else request_of(question, format, one.options)
-        if not request.body:
-            one.options = replace(one.options, history=question is not None, context="page")
-        await impatiently(one.files.check(last for last in request.messages[-1:] if last["role"] == "user"))
-        reservation = await impatiently(reserve(chat_for(request, one) if request.body else one, request, plan))
-        if reservation.run.refusal in ("blocked", "unavailable"):
-            raise reservation.attempt.error
-        if request.body and (failure := failure_of_refusal(reservation.run)):
-            raise ConflictError(failure.text)
-        return reservation.run.turn.id
-
-    @overload
-    async def write(
-        self, chat: str, answer_id: str, source: Model, *, is_last: bool = False, continues: bool = False
-    ) -> AttemptOutcome: ...
-
-    @overload
-    async def write(
-        self, chat: str, answer_id: str, source: AsyncIterable[object], *, is_last: bool = False
-    ) -> JobOutcome: ...
-
-    async def write(
-        self, chat: str, answer_id: str, source: Any, *, is_last: bool = False, continues: bool = False
-    ) -> str:
-        """Runs the model in a worker.
-
-        Pass the two values that `job` has received, and the model as `source`, as in
-        [this task](older-interfaces.md#jobs). Each call is an *attempt*, and replaces all earlier attempts for this
-        answer.
-
-        The result is the [outcome of the answer](chat-behaviour.md#how-an-answer-ends). It is `"replaced"` if
-        another attempt has taken over, or if a running answer has taken the message by steering. If the model raises
-        an exception, `write` raises it too.
-
-        `source` can also be the values themselves, [as in version 0.2.0](older-interfaces.md#jobs-from-version-020).
-
-        The blocking `write` runs an async model in the event loop of the client, so such a model must not block.
-
-        Args:
-            is_last: Whether this is the last attempt that your queue will make. With `True`, an exception ends the
-                answer as `failed`. With `False`, the answer stays open and waits for the next attempt.
-            continues: With `True`, an attempt keeps the finished steps of the earlier ones, as in
-                [a run that continues](#tools-in-a-run-that-continues).
-
-                With `False`, the model starts from its beginning, so
-                [its tools run again](older-interfaces.md#keep-the-finished-steps-of-an-agent). The exception is an
-                approved call whose result is stored.
-        """
-        job = Job(self._chat(chat), answer_id, source, is_last=is_last, continues=continues)
-        try:
-            if call := await job.begin():
-                await call.drive(job.model)
-        finally:
-            await job.end()
-        return await job.result()
-
-    @overload
-    async def response(self, chat: str, answer_id: str, last_event_id: str | None = None) -> AnswerResponse: ...
-
-    @overload
-    async def response(self, chat: str, answer_id: str, *, request: object) -> Any: ...
-
-    async def response(
-        self, chat: str, answer_id: str, last_event_id: str | None = None, *, request: object = None
-    ) -> Any:
-        """Returns the answer of a job as server-sent events, for a browser that uses `EventSource` in place of the
-        hook.
-
-        An invalid request gets status 400, and an unknown answer gets 404.
-
-        | event | meaning |
-        |---|---|
-        | `message` | a value of the model, as JSON |
-        | `reset` | the start of another attempt |
-        | `complete` | the outcome `finished` |
-        | `stopped` | a stop or a deletion |
-        | `incomplete` | the outcome `failed` or `lost` |
-
-        After `reset`, remove what the browser shows of the answer. After one of the last three events, close the
-        `EventSource`.
-
-        Args:
-            request: The request of your framework. The events then begin after its header `Last-Event-ID`, and the
-                result is a response of the same framework.
-
-                ```python
-                def events(request, id, answer_id):
-                    name = path("users/{}/chats/{}", request.user.id, id)
-                    return chats.response(name, answer_id, request=request)
-                ```
-            last_event_id: The value of the header `Last-Event-ID`, if you do not pass `request`. The result is then
-                an [`AnswerResponse`](#answerresponse).
-        """
-        if request is not None:
-            return await self._respond(request, lambda plain: self._events(chat, answer_id, plain))
-        return response_of(await impatiently(event_source.response(self._chat(chat), answer_id, last_event_id)))
-
     @property
     def _runs(self) -> LocalRuns:
         return self._runs_of_loops.setdefault(asyncio.get_running_loop(), LocalRuns())
@@ -616,42 +452,36 @@ class Chats:
         name: str,
         argument: object,
         model: object,
-        job: object,
         format: DeclaredFormat | None,
         overlap: Overlap,
         data: object,
     ) -> Answering | Reservation | Reply:
-        if (model is None) == (job is None):
-            raise InvalidRequestError("answer needs either model or job. Pass one of them.")
         runs = model if isinstance(model, Runs) else None
         own_format = runs._settings.format if runs else None
         if not runs:
-            check_model(model if job is None else job)
+            check_model(model)
         if format and own_format not in (None, format):
             raise InvalidRequestError(f'format is "{format}", but that of Runs is "{own_format}". Omit it here.')
         format = own_format or ("text" if format is None else format)
         check_format(format)
         data = checked_data(data)
         try:
-            name, argument, is_posted = await chat_and_question(name, argument, self._options)
+            name, argument = await chat_and_question(name, argument, self._options)
         except InvalidRequestError as error:
             return reply_to_error(error, name)
-        chat = self._chat(name, overlap=overlap, **({"lease_seconds": self._deadline_seconds} if job else {}))
+        chat = self._chat(name, overlap=overlap)
         try:
-            request = request_of(argument, format, chat.options, is_posted=is_posted)
-            if job or runs:
+            request = request_of(argument, format, chat.options)
+            if runs:
                 check_other_fields(request.body)
         except InvalidRequestError as error:
             return reply_to_error(error, name)
         if refusal := await refusal_of_files(chat, request):
             return refusal
-        chat = chat_for(request, chat)
-        if job:
-            return await impatiently(reserve(chat, request, Plan(format, self._deadline_seconds, data)))
         if runs:
             return await runs._answer(chat, request, format, data)
         turn = Turn(chat, request, stored_format(format))
-        run = (Run if turn.needs_log else UnloggedRun)(turn, self._runs)
+        run = Run(turn, self._runs)
         call = ModelCall(run, encoder_of(format, turn.message_id), request.body, extracts_files=bool(request.answer_id))
         call.data = data
         return Answering(call)
@@ -689,8 +519,3 @@ class Chats:
         if not is_folder(prefix):
             raise InvalidRequestError('prefix is no folder. End it with a slash, as in "chats/".')
         return await impatiently(serve.serve_list(self._mainstem, self._options, prefix, request, self._runs))
-
-    async def _events(self, chat: str, answer_id: str, request: Request) -> Reply:
-        return await impatiently(
-            event_source.response(self._chat(chat), answer_id, header(request.headers, b"last-event-id"))
-        )

@@ -5,13 +5,13 @@ import itertools
 import uuid
 from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import aclosing, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from ssl import SSLContext
 from typing import TYPE_CHECKING, Any, Literal, TypeVar
 from urllib.parse import quote, urlencode
 
 from . import _reader, _times
-from ._connection import JSON, NO_RULES, Cluster, Connection, Request, Response, checked_headers, is_known_to_lack
+from ._connection import JSON, NO_RULES, Cluster, Connection, Request, Response, checked_headers
 from ._consumer.consume import Webhook, consume
 from ._consumer.handler import BatchHandler, Consumer, Handler, OnError
 from ._consumer.stopping import until
@@ -24,8 +24,7 @@ from ._reader import Batch, Folder, Page, Position, StreamEntry, StreamInfo
 from ._sharing import Sharing
 from ._webhooks import Wake, WebhookVerifier
 from ._writer import Lease, Writer, WriterContext
-from .errors import ClosedError, ConflictError, InvalidRequestError, MainstemError, NotFoundError
-from .errors import PermissionError as DeniedError
+from .errors import ClosedError, ConflictError, InvalidRequestError, NotFoundError
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -206,8 +205,8 @@ class Mainstem:
         yourself.
 
         Args:
-            will: The final message that the server appends if the writer dies. It tells readers that the stream is
-                incomplete. With `None`, the server closes the stream without a message. The limit is 4,096 bytes.
+            will: The final message that the server appends if the writer dies. Readers get it in place of a
+                `WriterFailedError`. The limit is 4,096 bytes.
             lease_seconds: The duration of the writer's [lease](guides/leases.md), which background heartbeats renew.
                 When the lease expires, the server appends the will and closes the stream.
 
@@ -272,7 +271,7 @@ class Mainstem:
                 it raises even if such a rule exists.
             ttl_seconds: The TTL of the stream if this call creates it. It needs `create=True`.
             checkpoint: Names this message's position, so that a [read can start there](#checkpoint-of-messages).
-            labels: Labels to update atomically with the append. Nodes before feature level 8 ignore them.
+            labels: Labels to update atomically with the append.
             headers: Extra headers for this call's request, such as a [condition](http-api.md#conditions) or
                 `Stream-Seq`. If the condition fails, this call raises `ConflictError`, and the calls behind it
                 continue.
@@ -352,15 +351,8 @@ class Mainstem:
         ```
         """
         path, headers = self._connection.path_of(name), label_headers(labels)
-        if not headers:
-            return
-        try:
+        if headers:
             await self._connection.stream(Request("PATCH", path, headers))
-        except (InvalidRequestError, DeniedError) as error:
-            # An older node takes the request for a trim, and names a header or a scope that the caller does not need.
-            if await is_known_to_lack("labels", self._connection, path):
-                raise InvalidRequestError("The cluster has no labels yet. Upgrade all its nodes.") from error
-            raise
 
     async def stop(self, name: str, last: object = None) -> bool:
         """Closes a stream that another process is writing, as a stop button does.
@@ -397,6 +389,8 @@ class Mainstem:
         """Yields each message of a stream once and in order.
 
         When it has reached the end of an open stream, it waits for new messages. It ends when the stream is closed.
+        If the writer has failed or died, the last message is its [will](#will). Without a will, the read raises
+        `WriterFailedError` after the last message, and so do `text` and `read_bytes`.
 
         ```python
         async for message in mainstem.messages("answers/1"):
@@ -436,6 +430,7 @@ class Mainstem:
             async for batch in batches:
                 for message in batch.messages:
                     yield message
+                _reader.check_end(batch, name)
 
     async def read(
         self,
@@ -448,7 +443,8 @@ class Mainstem:
     ) -> AsyncGenerator[Batch, None]:
         """Reads like `messages`, but yields a [`Batch`](#batch) of messages at a time.
 
-        Use it to save your position and resume after a restart. A batch can be empty.
+        Use it to save your position and resume after a restart. A batch can be empty. It never raises
+        `WriterFailedError`: the last batch of a failed stream has a `close_reason` instead.
 
         ```python
         async for batch in mainstem.read(name, offset=saved_offset):
@@ -489,7 +485,7 @@ class Mainstem:
                 As in [`messages`](#mainstemmessages).
         """
         source = _reader.read(self._connection, name, position, live=live, persistent=persistent, is_text=True)
-        async with aclosing(_reader.texts(_reader.in_time(source, timeout_seconds))) as texts:
+        async with aclosing(_reader.texts(_reader.in_time(source, timeout_seconds), name)) as texts:
             async for text in texts:
                 yield text
 
@@ -517,6 +513,7 @@ class Mainstem:
             async for batch in batches:
                 for piece in batch.messages:
                     yield piece
+                _reader.check_end(batch, name)
 
     async def page(self, name: str, *, before: str | None = None, limit: int = 50) -> Page:
         """Returns a stream's latest messages as a `Page`, oldest first.
@@ -588,9 +585,7 @@ class Mainstem:
         async with aclosing(_reader.listings(self._connection, path)) as pages:
             async for page in pages:
                 for entry in page["streams"]:
-                    # An older node ignores the filters.
-                    if (not labels or "labels" in entry) and without_label not in entry.get("labels", ()):
-                        yield _reader.entry_of(entry)
+                    yield _reader.entry_of(entry)
 
     async def follow(
         self,
@@ -617,14 +612,12 @@ class Mainstem:
         source = _reader.folder_states(self._connection, _reader.list_path(prefix, shallow, labels, without_label))
         async with aclosing(_reader.in_time(source, timeout_seconds)) as folders:
             async for folder in folders:
-                # An older node ignores the filters.
-                streams = (entry for entry in folder.streams if entry.labels or not labels)
-                yield replace(folder, streams=[entry for entry in streams if without_label not in entry.labels])
+                yield folder
 
     async def trim(self, name: str, *, before: int | str | None = None, through: str | None = None) -> None:
         """[Removes a stream's oldest messages](guides/retention.md#trim). Later messages are never removed.
 
-        A missing stream is not an error. It needs the `delete` scope, and indexes and keys need Mainstem 0.7.0.
+        A missing stream is not an error. It needs the `delete` scope.
 
         Args:
             before: The first index or offset to keep.
@@ -695,9 +688,9 @@ class Mainstem:
         deleted = size_bytes = with_forks = 0
         after = ""
         while True:
-            page = (await _delete_folder(self._connection, path + after, needs_blocks=blocks)).json("deleted")
+            page = (await self._connection.request(Request("DELETE", path + after))).json("deleted")
             if blocks and not dry_run and not page.get("blocked_until"):
-                remedy = "Upgrade the nodes, or let the proxy pass the parameter block."
+                remedy = "Let the proxy pass the parameter block."
                 raise InvalidRequestError(f"{prefix} is not blocked. {remedy}")
             deleted += page["deleted"]
             size_bytes += page["size_bytes"]
@@ -716,7 +709,7 @@ class Mainstem:
         ```
         """
         path = f"/v1/streams?unblock={quote(escape_name(prefix), safe='')}"
-        return bool((await _delete_folder(self._connection, path, needs_blocks=True)).json("unblocked")["unblocked"])
+        return bool((await self._connection.request(Request("DELETE", path))).json("unblocked")["unblocked"])
 
     async def is_erased(self, erase_id: int) -> bool:
         """Returns whether the erased bytes are gone from all nodes and tiered storage.
@@ -774,10 +767,9 @@ class Mainstem:
                 `up_to_date`.
             concurrency: How many streams are handled concurrently.
             shared: Shares the streams among all workers, like a consumer group. Each stream is leased to one worker at
-                a time, so its messages stay in order. Without this option, or below feature level 12, one process works
-                while the others stand by.
+                a time, so its messages stay in order. Without this option, one process works while the others stand by.
             timeout_seconds: The time limit for one handler call. A call that exceeds it counts as a failed
-                attempt. This option needs a cluster at feature level 12.
+                attempt.
             lease_seconds: The lease period, from 1 to 600: how long a dead worker's streams wait for another worker. A
                 handler can run for longer, unless it blocks the event loop. An existing subscription keeps its lease
                 period.
@@ -826,8 +818,7 @@ class Mainstem:
         message counts as an attempt, and the worker then retries that message alone. A `RetryAfterError` delays the
         stream, and does not shrink the batch.
 
-        Batch boundaries can change on redelivery, so deduplicate by message. Below feature level 12, each call gets
-        one message.
+        Batch boundaries can change on redelivery, so deduplicate by message.
 
         Args:
             batch_size: The maximum number of messages per call.
@@ -955,30 +946,10 @@ async def _put(connection: Connection, name: str, settings: Mapping[str, str]) -
         return await connection.stream(Request("PUT", connection.path_of(name), {**JSON, **settings}))
     except ConflictError as error:
         differs = error.reason == "CONFIG_MISMATCH" and "Stream-Closed" not in settings
-        if not differs or not await _is_closed(connection, name, error):
+        if not differs or error.cause_code != "CLOSED":
             raise
         text = f"{name} exists and is closed. Use a new name, or delete the stream first."
         raise ConflictError(text, status=error.status, reason=error.reason, cause_code=error.cause_code) from None
-
-
-async def _is_closed(connection: Connection, name: str, mismatch: ConflictError) -> bool:
-    if mismatch.cause_code:
-        return mismatch.cause_code == "CLOSED"
-    # An older node names no cause, so the stream itself must show it.
-    try:
-        response = await connection.stream(Request("GET", f"{connection.path_of(name)}?offset=now", NO_RULES))
-    except MainstemError:
-        return False
-    return _reader.info_of(response).closed
-
-
-async def _delete_folder(connection: Connection, path: str, *, needs_blocks: bool) -> Response:
-    try:
-        return await connection.request(Request("DELETE", path))
-    except InvalidRequestError as error:
-        if needs_blocks and await is_known_to_lack("blocks", connection, connection.path_of("any")):
-            raise InvalidRequestError("The cluster cannot block folders yet. Upgrade all its nodes.") from error
-        raise
 
 
 def _settings(

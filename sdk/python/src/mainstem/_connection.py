@@ -12,7 +12,6 @@ import re
 import time
 import weakref
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Mapping, Sequence
-from contextlib import suppress
 from contextvars import ContextVar, copy_context
 from dataclasses import dataclass, field, replace
 from ssl import SSLContext, SSLError
@@ -163,7 +162,6 @@ class Cluster:
         self.ssl = ssl
         self.current = 0
         self.was_contacted = False
-        self.has_confirmed_ids = False
         # Gets a response with status 413 and the size of its request. If it returns True, the request is repeated.
         self.make_room: Callable[[Connection, Response, int], Awaitable[bool]] | None = None
         self.full_at = -math.inf
@@ -268,9 +266,7 @@ class Connection:
                 make_room = outcome.status == 413 and cluster.make_room
                 if make_room and await make_room(self, outcome, len(request.body)):
                     continue
-                # An upgrade can take days, and the caller may do without labels.
-                lacks_labels = "Stream-Labels" in headers and b'"UPGRADE_UNFINISHED"' in outcome.body
-                if lacks_labels or not is_temporary(outcome.status):
+                if not is_temporary(outcome.status):
                     return outcome
                 if request.is_live and re.search(rb'"TOO_MANY_(LIVE_READERS|CONNECTIONS)"', outcome.body):
                     cluster.full_at = time.monotonic()
@@ -437,41 +433,12 @@ class Connection:
             await asyncio.wait(self._tasks)
 
 
-async def lacks(extension: str, connection: Connection, path: str) -> bool:
-    """Reports whether the cluster names its extensions, and this one is missing.
-
-    It raises an error during an outage. If a proxy hides the extensions, the result is False.
-
-    A proxy can fail each OPTIONS request, so only HEAD is retried. HEAD names the extensions if the caller may read the
-    stream, which need not exist. Otherwise it shows that the outage is over, and OPTIONS gets another try.
-    """
-    options = Request("OPTIONS", path, is_once=True)
-    try:
-        response = await connection.request(options)
-    except MainstemError:
-        response = await connection.send(Request("HEAD", f"{path}?offset=now", NO_RULES))
-        if is_temporary(response.status):
-            raise error_of(f"HEAD {response.url}", response.status, response.body) from None
-        if "Stream-Extensions" not in response.headers:
-            with suppress(MainstemError):
-                response = await connection.request(options)
-    extensions = response.headers.get("Stream-Extensions")
-    return extensions is not None and extension not in extensions.split(", ")
-
-
-async def is_known_to_lack(extension: str, connection: Connection, path: str) -> bool:
-    """Is `lacks` for a caller that only explains another error, which a failed probe must not replace."""
-    with suppress(MainstemError):
-        return await lacks(extension, connection, path)
-    return False
-
-
 def impatience() -> None:
     """Lets the requests of the current task, and of the tasks that it creates, fail after `IMPATIENT_SECONDS`."""
     seconds_max.set(_times.IMPATIENT_SECONDS)
 
 
-# `Chats.write` and `Chats.follow` do not have this limit. Neither does a run that reads its files or older messages.
+# `Chats.follow` does not have this limit. Neither does a run that reads its files or older messages.
 # With `Runs`, no request of a run has it. Only the sender can still get status 503, before its message is stored: the
 # hook after five seconds, because it asks again, and other clients after `ENTRY_SECONDS`.
 async def impatiently(work: Coroutine[Any, Any, T]) -> T:

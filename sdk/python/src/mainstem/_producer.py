@@ -7,8 +7,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from . import _times
-from ._connection import Connection, Request, Response, closed_client, lacks
+from ._connection import Connection, Request, Response, closed_client
 from ._messages import JSON_TYPE, body_of, is_json
 from ._sharing import Lane
 from .errors import InvalidRequestError, MainstemError, NotFoundError
@@ -18,8 +17,6 @@ _APPEND_BYTES_MAX = 128 * 1024
 # A node accepts 256 IDs in an append, and many proxies refuse a header above 8 KiB.
 _IDS_MAX = 256
 _IDS_LENGTH_MAX = 4096
-# A new cluster needs a moment to reach its feature level.
-_PROBES_MAX = 4
 # The result for a new ID in a stream without indexes, because None would report a duplicate.
 _NO_INDEX = -1
 # The reasons with which the server refuses a condition.
@@ -331,21 +328,13 @@ class Producer:
         await append.create()
         return await send(request)
 
-    # An older node would ignore the IDs.
+    # A proxy can drop the header with the IDs.
     async def _send_with_ids(self, request: Request) -> Response:
-        cluster, probes = self._connection.cluster, 0
-        while not cluster.has_confirmed_ids and await lacks("message-ids", self._connection, self._path):
-            probes += 1
-            if probes == _PROBES_MAX:
-                remedy = "Upgrade all its nodes, and remove cluster.max_feature_level."
-                raise InvalidRequestError(f"The cluster does not support message IDs. {remedy}")
-            await asyncio.sleep(_times.BACKOFF_SECONDS_MAX)
         response = await self._connection.stream(request)
-        is_confirmed = cluster.has_confirmed_ids = "Stream-Duplicate" in response.headers
-        if not is_confirmed:
+        if "Stream-Duplicate" not in response.headers:
             raise InvalidRequestError(
                 "The append was stored, but the server has not confirmed its ID, so it may be a duplicate. "
-                "Upgrade all nodes, and let each proxy pass Stream-Message-Ids and Stream-Duplicate."
+                "Let each proxy pass Stream-Message-Ids and Stream-Duplicate."
             )
         return response
 

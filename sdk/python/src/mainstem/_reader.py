@@ -24,6 +24,7 @@ from .errors import (
     NotFoundError,
     ReadTimeoutError,
     TokenExpiredError,
+    WriterFailedError,
     WrongUrlError,
 )
 
@@ -67,6 +68,9 @@ class Batch:
     """The batch reaches the current end of the stream."""
     closed: bool
     """The stream is closed, and this is its last batch."""
+    close_reason: str | None = field(default=None, compare=False)
+    """Is `"lease_expired"` in the last batch of a stream whose writer has failed or died."""
+    _ends_with_will: bool = field(default=False, compare=False, repr=False)
 
 
 @dataclass(frozen=True)
@@ -97,8 +101,7 @@ class StreamInfo:
     """The [labels](http-api.md#labels). Only `info` returns them."""
     close_reason: str | None = field(default=None, compare=False)
     """[Why the stream was closed](http-api.md#why-a-stream-was-closed). `"lease_expired"` means that the writer has
-    died or failed, and `"request"` that it has finished or was stopped. Only `info` returns it. A stream that was
-    closed before feature level 8 has none.
+    died or failed, and `"request"` that it has finished or was stopped. Only `info` returns it.
     """
     close_cause: str | None = field(default=None, compare=False)
     """Set with `"lease_expired"`: `"failure"` if a client reported one, `"expiry"` if the lease timed out, or
@@ -171,13 +174,20 @@ async def read(
                 await _created(connection, name)
 
 
-async def texts(source: AsyncGenerator[Batch, None]) -> AsyncGenerator[str, None]:
+def check_end(batch: Batch, name: str) -> None:
+    """Raises an error if a batch ends a failed stream. A will reports the failure itself."""
+    if batch.close_reason and not batch._ends_with_will:
+        raise WriterFailedError(f"The writer of {name} has failed or died, so the stream is incomplete.")
+
+
+async def texts(source: AsyncGenerator[Batch, None], name: str) -> AsyncGenerator[str, None]:
     """Decodes the batches of a stream that is not JSON."""
     decoder = codecs.getincrementaldecoder("utf-8")("replace")
     async with aclosing(source):
         async for batch in source:
             if text := decoder.decode(b"".join(batch.messages), final=batch.closed):
                 yield text
+            check_end(batch, name)
 
 
 async def batches(
@@ -335,7 +345,8 @@ def batch_of(response: Response, name: str, is_text: bool = False) -> Batch:
     messages = ([response.body] if response.body else []) if is_text else response.json()
     info, index = info_of(response), response.headers.get("Stream-Index")
     up_to_date = "Stream-Up-To-Date" in response.headers
-    return Batch(messages, int(index) if index else info.next_index, info.offset, up_to_date, info.closed)
+    failure = _failure_of(info.close_reason), "Stream-Close-Will" in response.headers
+    return Batch(messages, int(index) if index else info.next_index, info.offset, up_to_date, info.closed, *failure)
 
 
 def page_of(response: Response, name: str) -> Page:
@@ -391,7 +402,12 @@ def _from_index(batch: Batch, first: int) -> Batch:
 def _live_batch(messages: list[Any], control: Any) -> Batch:
     next_index, closed = control.get("streamNextIndex"), control.get("streamClosed", False)
     index = None if next_index is None else next_index - len(messages)
-    return Batch(messages, index, control["streamNextOffset"], control.get("upToDate", closed), closed)
+    failure = _failure_of(control.get("streamCloseReason")), control.get("streamCloseWill", False)
+    return Batch(messages, index, control["streamNextOffset"], control.get("upToDate", closed), closed, *failure)
+
+
+def _failure_of(close_reason: str | None) -> str | None:
+    return close_reason if close_reason == "lease_expired" else None
 
 
 # Returns the type and the JSON of the events that each chunk of one response completes. Mainstem ends lines with LF.

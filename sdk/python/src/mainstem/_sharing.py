@@ -149,7 +149,7 @@ class Lane:
         return response
 
     async def send_alone(self, request: Request, *, is_busy: bool) -> Response:
-        """Sends a single append, and asks for a ticket if one is of use. Older nodes return none."""
+        """Sends a single append, and asks for a ticket if one is of use."""
         now, is_busy = time.monotonic(), self.sharing.count_single() or is_busy
         if not (self.sharing.is_possible and now >= self._renew_at and (is_busy or self.sharing.is_active())):
             return await self._connection.stream(request)

@@ -14,13 +14,14 @@ async def pull(
     ended: asyncio.Event,
     is_ending: Callable[[], bool] = lambda: False,
     goes_on: Callable[[], bool] = lambda: False,
+    late_seconds: float | None = None,
 ) -> None:
     """Passes each value to `take`. After `ended`, it cancels the source once, and waits for its cleanup.
 
     It raises the exception of the source or of `take`, unless `ended` is set.
     `is_ending` says that `take` has scheduled the end with `call_soon`. The source then gets no further than its next
     wait. Otherwise it runs for a few more passes of the event loop, in which it can send a request.
-    While `goes_on` holds after `ended`, it takes further values, but only for the time of a late result.
+    While `goes_on` holds after `ended`, it takes further values, for at most `late_seconds`.
     """
     is_closing = False
 
@@ -54,7 +55,7 @@ async def pull(
     try:
         await asyncio.wait([copying, ending], return_when=asyncio.FIRST_COMPLETED)
         if goes_on():
-            await asyncio.wait([copying], timeout=_times.LATE_RESULT_SECONDS)
+            await asyncio.wait([copying], timeout=late_seconds)
         # If the copy has noticed the end itself, a cancellation would interrupt the cleanup of the source.
         if is_closing:
             await asyncio.wait([copying], timeout=_times.CLEANUP_SECONDS)

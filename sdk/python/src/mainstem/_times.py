@@ -55,11 +55,7 @@ LINGER_SECONDS = 0.003
 FETCH_WAIT_SECONDS = 20.0
 # A worker waits this long for a cancelled handler, and at least as long for a silent node.
 GRACE_SECONDS = 5.0
-# During a wake, a consumer checks at this interval whether the cluster has gained the fetch request.
-PROBE_SECONDS = 10.0
-# The pause of a stream whose handler fails doubles up to this time.
-STREAM_PAUSE_SECONDS_MAX = 60.0
-# The token of a wake is valid for a day, so a consumer that is always busy ends its wake after this time.
+# The token of a wake is valid for a day, so a webhook works for at most this time.
 WAKE_SECONDS_MAX = 12 * 3600.0
 
 # Writers
@@ -112,8 +108,6 @@ PRECEDENCE_SECONDS = 2.0
 
 # Runs
 
-# The model starts without the log after this time, unless its options need the log.
-UNLOGGED_SECONDS = 1.0
 # After a failure of the store, a run tries it again at this interval. A waiting run checks the one before it as often.
 WATCH_SECONDS = 1.0
 # With a full buffer, the answer continues without the store when the store has taken nothing for this time.
@@ -132,7 +126,7 @@ LOCAL_RUN_SECONDS = 1.0
 END_SECONDS = 1.0
 # A refusal waits this long for the deletion of the run's stream, so that a repeated request finds its ID free.
 FREE_ID_SECONDS = 1.0
-# A client can have the ID of an unlogged run before the store has its stream. Its request waits for the first of these
+# A tab has the ID of its run before the store has the stream. Its request waits for the first of these
 # times, and looks for the stream at the interval of the second.
 KNOWN_RUN_SECONDS = 5.0
 MISSING_RUN_SECONDS = 0.1
@@ -145,8 +139,6 @@ BLOCKED_SECONDS = 10.0
 POLL_SECONDS_MAX = 25
 # A WSGI server notices a client that has left only when it sends something.
 KEEP_ALIVE_SECONDS = 3.0
-# While the store is away, the response of a job tries it again at this interval.
-RESPONSE_RETRY_SECONDS = 1.0
 # A signal handler must take no lock, so a request looks for its sign at this interval. A tab that asks again while
 # the server still accepts requests also waits this long.
 POLL_SIGNAL_SECONDS = 1.0
@@ -181,22 +173,10 @@ RUNS_SIGNAL_SECONDS = 0.2
 
 # The middleware
 
-# Most handlers begin or refuse their response within this time. They need no announcement.
-ANNOUNCE_SECONDS = 0.05
-# After a stop, the handler has this time to notice the disconnect. Then `send` can raise OSError.
-STOP_SECONDS = 1.0
-# After the end, `send` returns at once, as in a server. After this time, it lets other tasks run first.
-BURST_SECONDS = 0.1
 # The `send` with the end of a body takes this time. An application that cancels it has failed.
 LAST_SEND_SECONDS = 0.01
-# A cancelled request has this time to send the event for an incomplete answer.
-CLOSING_SECONDS = 0.1
-# A middleware that has read the body can return it again and again. The wait for a disconnect then has this interval.
-DISCONNECT_SECONDS = 0.1
 # Proxies end a response that is silent for 30 or 60 s.
 MIDDLEWARE_KEEP_ALIVE_SECONDS = 15.0
-# At a shutdown, the cancelled handlers have this time for their cleanup, and their answers for the store.
-SHUTDOWN_SECONDS = 3.0
 
 # OpenAI stores the items of a response for 30 days. A prompt refers to one only for this time.
 PROVIDER_ITEM_SECONDS = 29 * 86_400

@@ -19,7 +19,6 @@ from ._producer import Producer, Stored, rejected
 from ._sharing import Lane, Sharing
 from ._sources import pull
 from .errors import ClosedError, ConflictError, InvalidRequestError, LeaseExpiredError, MainstemError
-from .errors import PermissionError as DeniedError
 
 # `pipe` waits for the server after this many bytes, which limits its memory.
 BACKLOG_BYTES_MAX = 1024 * 1024
@@ -27,7 +26,7 @@ BACKLOG_BYTES_MAX = 1024 * 1024
 MESSAGE_BYTES = 256
 
 _CLOSED = {"Stream-Closed": "true"}
-# This close tells a failure from a stop. Older nodes ignore the reason.
+# This close tells a failure from a stop.
 _FAILED = {**_CLOSED, "Stream-Close-Reason": "lease_expired"}
 
 Outcome = Literal["complete", "stopped"]
@@ -91,8 +90,6 @@ class Writer:
         incarnation = put.headers.get("Stream-Incarnation")
         # These headers of all requests keep the writer away from a later stream with the same name.
         self._binding = {"Stream-Incarnation": incarnation} if incarnation else NO_RULES
-        # An offset of the stream, if the nodes are too old to bind a writer, and the token can read.
-        self._offset = None if incarnation else put.headers["Stream-Next-Offset"]
         self._producer = Producer(
             connection,
             self._path,
@@ -199,7 +196,8 @@ class Writer:
                 await writer.close({"error": "The model is overloaded."}, failed=True)
                 ```
         """
-        await asyncio.shield(self._close([] if last is None else [self._encode(last)], labels, failed=failed))
+        messages = [self._encode(last)] if last is not None else self._lease.will if failed else []
+        await asyncio.shield(self._close(messages, labels, failed=failed))
 
     async def fail(self) -> None:
         """Appends the will and closes the stream at once, without waiting for the lease to expire.
@@ -371,7 +369,7 @@ class Writer:
             return error
         return LeaseExpiredError(text, status=error.status, reason=error.reason)
 
-    # A stop and the end of the lease both close the stream. Older nodes record no reason, and only the will shows it.
+    # A stop and the end of the lease both close the stream.
     async def _describe_loss(self) -> str | None:
         expiry = f"The lease of {self.name} has expired. If the event loop was blocked or offline, raise lease_seconds."
         is_overdue = 0 < self._lease.seconds <= time.monotonic() - max(self._renewed_at, self._producer.sent_at)
@@ -382,9 +380,7 @@ class Writer:
                     return f"A client has closed {self.name} as failed."
                 if reason := page.headers.get("Stream-Close-Reason"):
                     return expiry if reason == "lease_expired" else None
-                if self._lease.will and is_json(self._lease.content_type):
-                    return expiry if page.json()[-1:] == [json.loads(self._lease.will[0])] else None
-        # The token cannot read, or the stream has neither a reason nor a will.
+        # The token cannot read.
         return expiry if is_overdue else None
 
     async def _renew(self, has_lease: bool) -> None:
@@ -398,17 +394,15 @@ class Writer:
         while True:
             # An append has the effect of a heartbeat.
             if seq == self._producer.seq or not has_lease:
-                self._heartbeat = self._connection.start(self._beat(has_lease))
+                self._heartbeat = self._connection.start(self._beat())
                 await asyncio.wait([self._heartbeat])
                 has_lease = True
             seq = self._producer.seq
             await asyncio.sleep(interval)
 
-    async def _beat(self, has_lease: bool) -> None:
+    async def _beat(self) -> None:
         start = time.monotonic()
         try:
-            if has_lease:
-                await self._check_stream()
             headers = {**self._lease.headers(), **self._producer.headers}
             # A node that hangs must leave time to reach another one.
             await self._request(Request("POST", self._path, headers, silence_seconds=self._lease.seconds / 3))
@@ -418,19 +412,6 @@ class Writer:
             # After close, a heartbeat can find the stream closed before the response to the last append arrives.
             if not self._closing:
                 self._abort(cause)
-
-    # Raises an error if the stream was deleted and created again. Without a binding, a heartbeat would give the lease
-    # and the will to the new stream. No other failure of this read may cost the lease.
-    async def _check_stream(self) -> None:
-        if not self._offset:
-            return
-        try:
-            await asyncio.wait_for(self._read(f"before={self._offset}&limit=1&view=appends"), self._lease.seconds / 10)
-        except DeniedError:
-            self._offset = None
-        except (MainstemError, asyncio.TimeoutError) as cause:
-            if getattr(cause, "reason", None) == "FOREIGN_OFFSET":
-                raise ConflictError(f"{self.name} was deleted and created again. Use a new writer.") from cause
 
     async def _read(self, query: str) -> Response:
         return await self._request(Request("GET", f"{self._path}?{query}"))
@@ -445,7 +426,7 @@ class InnerWriter(Writer):
 
     @property
     def incarnation(self) -> str:
-        """The incarnation of its stream, or nothing with nodes that are too old to bind a writer."""
+        """The incarnation of its stream."""
         return self._binding.get("Stream-Incarnation", "")
 
     @property
@@ -517,7 +498,7 @@ class InnerWriter(Writer):
     async def confirm_lease(self) -> None:
         """Sends a heartbeat if the lease can have ended. If it has, the writer is aborted afterwards."""
         if time.monotonic() - self._renewed_at >= self._lease.seconds:
-            await self._beat(has_lease=True)
+            await self._beat()
 
     def end_heartbeats(self) -> None:
         """Lets the lease run out."""
@@ -544,7 +525,7 @@ class InnerWriter(Writer):
                 if "Stream-Closed" in (await self._connection.request(request)).headers:
                     break
         if not self._closing:
-            await self._beat(has_lease=True)
+            await self._beat()
 
 
 class WriterContext:

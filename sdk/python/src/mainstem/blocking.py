@@ -15,16 +15,13 @@ from contextlib import AbstractContextManager, ExitStack, closing, suppress
 from functools import partial
 from http import HTTPStatus
 from ssl import SSLContext
-from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol, TypeVar
 
 from . import _chat_client, _client, _times, _writer
 from ._chats.attempts import runs
-from ._chats.attempts.reservation import Reservation
-from ._chats.format.options import BODY_BYTES_MAX, FILE_BYTES_MAX, Overlap
+from ._chats.format.options import BODY_BYTES_MAX, CONTEXT_BYTES_MAX, FILE_BYTES_MAX, Overlap
 from ._chats.format.views import ChatList
-from ._chats.jobs import sending
-from ._chats.jobs.job import AttemptOutcome, Job, JobOutcome
-from ._chats.routes import applications, event_source, frameworks, shutdown
+from ._chats.routes import applications, frameworks, shutdown
 from ._chats.routes.answering import Answering
 from ._chats.routes.responses import Reply, Request
 from ._chats.run.databases import call_and_close, close_databases
@@ -36,7 +33,7 @@ from ._consumer.threads import ThreadedHandler, in_a_thread, run_until
 from ._credentials import Token
 from ._labels import Labels, label_headers
 from ._messages import checkpoint_headers, is_one, listed
-from ._reader import Position
+from ._reader import Position, check_end
 from ._sources import values_of
 from ._threads import LoopThread, group_of_caller, result_of
 from .errors import InvalidRequestError, MainstemError
@@ -178,6 +175,7 @@ class Mainstem:
         with closing(source) as batches:
             for batch in batches:
                 yield from batch.messages
+                check_end(batch, name)
 
     def consume(
         self,
@@ -492,22 +490,20 @@ class Chats:
         self,
         mainstem: Mainstem,
         *,
-        context: Literal["page", "store"] = "store",
         context_turns: int = 50,
-        max_context_bytes: int | None = None,
+        max_context_bytes: int = CONTEXT_BYTES_MAX,
         page_tools: Sequence[str] | None = None,
         max_body_bytes: int = BODY_BYTES_MAX,
         max_file_bytes: int = FILE_BYTES_MAX,
         max_context_file_bytes: int | None = None,
-        file_urls: Sequence[str] | None = None,
+        file_urls: Sequence[str] = (),
+        common_files: bool = True,
         silence_seconds: float = 600,
         poll_seconds: float = 25,
         max_live_reads: int | None = None,
         lease_seconds: int = 10,
-        deadline_seconds: int = 60,
         ttl_seconds: int = 86_400,
         history_ttl_seconds: int | None = None,
-        finish_tools: bool = False,
     ) -> None:
         if not isinstance(mainstem, Mainstem):
             raise InvalidRequestError("mainstem is not the blocking client. Pass mainstem.blocking.Mainstem(url).")
@@ -522,9 +518,8 @@ class Chats:
         self,
         chat: str,
         question: object,
-        model: "Model | Runs | None" = None,
+        model: "Model | Runs",
         *,
-        job: sending.SendJob | None = None,
         format: DeclaredFormat | None = None,
         overlap: Overlap = "replace",
         data: object = None,
@@ -535,16 +530,10 @@ class Chats:
         """
         framework, thread = frameworks.calling_framework(), self._mainstem._thread
         source = model._runs if isinstance(model, Runs) else model
-        call = thread.run(self._chats._ask(chat, frameworks.question_of(question), source, job, format, overlap, data))
+        call = thread.run(self._chats._ask(chat, frameworks.question_of(question), source, format, overlap, data))
         if isinstance(call, Answering):
             function = source._model if isinstance(source, runs.Runs) else source
             self._start(call.call, function, thread, frameworks.model_context(framework))
-        elif isinstance(call, Reservation) and job and call.needs_attempt:
-            try:
-                job(*sending.arguments_of(call.run.turn, chat))
-            except Exception:
-                thread.run(impatiently(sending.give_up(call.run.turn)))
-                raise
         reply = call if isinstance(call, Reply) else thread.run(impatiently(call.reply()))
         return frameworks.response_for(framework, self._response_of(reply))
 
@@ -569,39 +558,6 @@ class Chats:
         """Like `mainstem.Chats.follow`."""
         yield from self._mainstem._thread.iterate(self._chats.follow(prefix, before=before, limit=limit))
 
-    @overload
-    def write(
-        self, chat: str, answer_id: str, source: Model, *, is_last: bool = False, continues: bool = False
-    ) -> AttemptOutcome: ...
-
-    @overload
-    def write(self, chat: str, answer_id: str, source: Iterable[object], *, is_last: bool = False) -> JobOutcome: ...
-
-    def write(self, chat: str, answer_id: str, source: Any, *, is_last: bool = False, continues: bool = False) -> str:
-        """Like `mainstem.Chats.write`. The model runs in the calling thread, and an async one in that of the client."""
-        thread = self._mainstem._thread
-        job = Job(self._chats._chat(chat), answer_id, source, is_last=is_last, continues=continues)
-        try:
-            if call := thread.run(job.begin()):
-                call.drive_blocking(job.model, thread)
-        finally:
-            with suppress(MainstemError):
-                thread.run(job.end())
-        return thread.run(job.result())
-
-    @overload
-    def response(self, chat: str, answer_id: str, last_event_id: str | None = None) -> AnswerResponse: ...
-
-    @overload
-    def response(self, chat: str, answer_id: str, *, request: object) -> Any: ...
-
-    def response(self, chat: str, answer_id: str, last_event_id: str | None = None, *, request: object = None) -> Any:
-        """Returns the answer of a job for `EventSource`, like `mainstem.Chats.response`."""
-        if request is not None:
-            return self._respond(request, lambda plain: self._chats._events(chat, answer_id, plain))
-        work = event_source.response(self._chats._chat(chat), answer_id, last_event_id)
-        return self._response_of(self._mainstem._thread.run(impatiently(work)))
-
     history = _call_chats(_chat_client.Chats.history)
     branches = _call_chats(_chat_client.Chats.branches)
     open_branch = _call_chats(_chat_client.Chats.open_branch)
@@ -613,7 +569,6 @@ class Chats:
     stop = _call_chats(_chat_client.Chats.stop)
     delete = _call_chats(_chat_client.Chats.delete)
     list = _call_chats(_chat_client.Chats.list)
-    reserve = _call_chats(_chat_client.Chats.reserve)
 
     def _respond(self, request: object, route: Callable[[Request], Coroutine[Any, Any, Reply]]) -> Any:
         framework = frameworks.framework_of(request)
@@ -660,7 +615,7 @@ class Runs:
         max_attempts: int = 10,
         deadline_seconds: int = 600,
         on_attempt: Callable[[runs.AttemptStart], object] | None = None,
-        model_retry_seconds: float = 0,
+        model_retry_seconds: float = 300,
         max_runs: int | None = None,
         job: Callable[[str], object] | None = None,
     ) -> None:

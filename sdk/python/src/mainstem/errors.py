@@ -37,7 +37,7 @@ class MainstemError(Exception):
         self.reason: str | None = reason
         """The `reason` of the response, which is one of [these codes](errors.md)."""
         self.cause_code: str | None = cause_code
-        """The `cause` of the response, if its reason has several. Older nodes send none."""
+        """The `cause` of the response, if its reason has several."""
 
 
 class WrongUrlError(MainstemError):
@@ -86,6 +86,10 @@ class LeaseExpiredError(ClosedError):
     """
 
 
+class WriterFailedError(MainstemError):
+    """A read has reached the end of a stream whose writer has failed or died without a will."""
+
+
 class ConflictError(MainstemError):
     """The stream has a different configuration or writer, or its folder is blocked."""
 
@@ -99,7 +103,7 @@ class RetryAfterError(MainstemError):
 
     Only that stream waits, and it occupies no slot meanwhile. The delay is limited to ten minutes, and the call counts
     as an attempt. `seconds` can be the text of a `Retry-After` header, with a number or a date. If it gives no
-    positive delay, or the cluster is below feature level 13, the normal backoff applies.
+    positive delay, the normal backoff applies.
     """
 
     def __init__(self, seconds: float | str | None) -> None:

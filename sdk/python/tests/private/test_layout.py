@@ -120,10 +120,9 @@ def test_each_time_has_one_kind() -> None:
 def test_limits_are_as_long_as_in_the_releases() -> None:
     """All other tests lengthen them, and would not notice a shorter one, which can fail a program of a release."""
     released = {
-        0.1: "closing",
-        1: "unlogged settle local_run end release stop",
+        1: "settle local_run end release",
         2: "first_contact rescue precedence",
-        3: "explain stall keep_alive shutdown start",
+        3: "explain stall keep_alive start",
         5: "impatient will cleanup known_run flush",
         10: "blocked",
         15: "request_silence token_call middleware_keep_alive",

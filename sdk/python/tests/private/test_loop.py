@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 from aiohttp import web
+from jobs import reserve, write
 from test_runs import Agent, Site, site
 
 from mainstem import Chats, Mainstem, ModelRun, parts
@@ -97,7 +98,7 @@ async def test_hand_over_lets_a_loop_end_that_asks_for_no_further_step(site: Sit
 
 async def answer(site: Site, model: Any, chats: Chats | None = None) -> None:
     chats = chats or site.chats
-    await chats.write(site.name, await chats.reserve(site.name, "q", format="parts"), model, is_last=True)
+    await write(chats, site.name, await reserve(chats, site.name, "q", format="parts"), model)
 
 
 @pytest.mark.parametrize("is_old", [False, True])

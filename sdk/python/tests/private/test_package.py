@@ -49,7 +49,7 @@ def test_installs_outside_the_checkout(cluster: Cluster, name: str, tmp_path: Pa
     assert (target / f"mainstem-{version}.dist-info" / "licenses" / "LICENSE").exists()
     assert (target / "mainstem" / "py.typed").exists()
     sources = {path for path in files_in(PACKAGE / "src" / "mainstem") if path.endswith(".py")}
-    assert "_chats/run/compat/unlogged.py" in sources and sources <= files_in(target / "mainstem")
+    assert "_chats/format/stored/guessed_text.py" in sources and sources <= files_in(target / "mainstem")
     for_users = set(filter(FOR_USERS.match, files_in(ROOT / "docs")))
     assert "python.md" in for_users
     assert files_in(target / "mainstem" / "docs") == for_users

@@ -10,7 +10,7 @@ import pytest
 from test_guides import JOBS, block_with
 
 from mainstem import Chats, Mainstem, ModelRun, Runs, Writer, create_token, parts, path
-from mainstem.asgi import Resumable, RunningAnswer, answer_of, stoppable
+from mainstem.asgi import Resumable
 from mainstem.frameworks import anthropic, langgraph, openai, openai_agents, pydantic_ai
 from mainstem.sessions import ClaudeSessionStore, OpenAISession
 
@@ -24,8 +24,8 @@ CLASSES = {"mainstem": Mainstem, "writer": Writer, "chats": Chats, "run": ModelR
 
 def public_functions() -> dict[str, Callable[..., Any]]:
     functions = [Mainstem, Chats, Runs, Resumable, ClaudeSessionStore, OpenAISession]
-    found = {one.__name__: one for one in [*functions, create_token, path, answer_of, stoppable]}
-    for owner in [*CLASSES.values(), RunningAnswer]:
+    found = {one.__name__: one for one in [*functions, create_token, path]}
+    for owner in CLASSES.values():
         for name, method in inspect.getmembers(owner, inspect.isfunction):
             if not name.startswith("_"):
                 found[f"{owner.__name__}.{name}"] = method

@@ -3,37 +3,25 @@
 import ast
 import graphlib
 import inspect
+import json
 import re
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import MISSING, fields
 from importlib.util import resolve_name
 from pathlib import Path
 
 import pytest
 
 import mainstem
-from mainstem import Chats, blocking
-from mainstem._chats.format.options import Options
-from mainstem.asgi import Resumable
+from mainstem import Chats, Runs, blocking
 
 SOURCE = Path(mainstem.__file__).parent
 # From the top. The client lies below them, and the entry points above.
-FLOORS = ["compat", "jobs", "attempts", "routes", "run", "store", "log", "format"]
+FLOORS = ["attempts", "routes", "run", "store", "log", "format"]
 ENTRY_POINTS = re.compile(r"mainstem(\.(_chat_client|blocking|asgi|frameworks|sessions)(\..*)?)?")
 # With the types of the standard library, these are all that the floor format may use of the client.
 WITHOUT_REQUESTS = {"mainstem._messages", "mainstem._times", "mainstem.errors", "mainstem.parts"}
 FILES_MAX = 20
-# Beside the middleware, only these files import a folder compat. Each uses it in a branch for older requests or data.
-USERS_OF_COMPAT = {
-    "mainstem": {"compat.pickles"},
-    "mainstem._chat_client": {"run.compat.unlogged"},
-    "mainstem._chats.format.formats": {"format.compat.guessed_text"},
-    "mainstem._chats.format.kept_events": {"format.compat.guessed_text"},
-    "mainstem._chats.routes.resume": {"routes.compat.released"},
-    "mainstem._chats.routes.serve": {"routes.compat.released"},
-    "mainstem._consumer.consume": {"mainstem._consumer.compat.fallback"},
-}
 
 
 def module_of(path: Path) -> str:
@@ -97,11 +85,8 @@ def test_each_floor_imports_only_those_below_it() -> None:
     assert [(one, other) for one in IMPORTS for other in IMPORTS[one] if depth_of(other) < depth_of(one)] == []
 
 
-def test_only_the_listed_files_import_older_interfaces() -> None:
-    frozen = {module for module in PATHS if {"compat", "asgi"} & set(module.split("."))}
-    uses = {one: IMPORTS[one] & frozen for one in PATHS.keys() - frozen}
-    names = {one: {other.removeprefix("mainstem._chats.") for other in uses[one]} for one in uses if uses[one]}
-    assert names == USERS_OF_COMPAT
+def test_middleware_imports_nothing_of_the_chats() -> None:
+    assert [one for one in IMPORTS["mainstem.asgi"] if "chat" in one] == []
 
 
 def test_format_sends_no_request() -> None:
@@ -133,17 +118,17 @@ def test_no_folder_has_too_many_files() -> None:
     assert {folder.name: count for folder, count in counts.items() if count > FILES_MAX} == {}
 
 
-def test_each_entry_point_has_each_option() -> None:
-    own, of_blocking, of_middleware = (
-        inspect.signature(kind).parameters for kind in (Chats, blocking.Chats, Resumable)
-    )
-    assert [*own.values()][1:] == [*of_blocking.values()][1:]
-    shared = {one.name for one in fields(Options) if one.default is MISSING}
-    assert own.keys() & of_middleware.keys() == {"mainstem", *shared}
-    assert {name for name in shared if own[name].default != of_middleware[name].default} == {
-        "context",
-        "silence_seconds",
-    }
+def test_both_kinds_of_classes_have_the_shared_defaults() -> None:
+    for own, other in (Chats, blocking.Chats), (Runs, blocking.Runs):
+        assert _defaults_of(own) == _defaults_of(other)
+    shared = json.loads((SOURCE.parents[2] / "chat-defaults.json").read_text())
+    defaults = _defaults_of(Chats) | _defaults_of(Runs)
+    got = {name: defaults[re.sub("[A-Z]", r"_\g<0>", name).lower()] for name in shared}
+    assert json.loads(json.dumps(got)) == shared
+
+
+def _defaults_of(kind: type) -> dict[str, object]:
+    return {name: one.default for name, one in inspect.signature(kind).parameters.items()}
 
 
 def test_only_its_own_file_uses_the_private_members_of_a_writer() -> None:

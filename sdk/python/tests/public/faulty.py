@@ -64,6 +64,6 @@ app.model, app.folder_of = model, folder_from_database
 times.reset()
 times.change(keep_alive=0.3, poll_max=3600)
 app.mainstem = Mainstem(os.environ["DS_URL"].split(","), token=os.environ["DS_TOKEN"], retry_seconds=120)
-app.chats = Chats(app.mainstem, deadline_seconds=3600, poll_seconds=3600)
+app.chats = Chats(app.mainstem, poll_seconds=3600)
 app.urlpatterns += [urls.path("again/<chat>/<id>", deliver_again), urls.path("connections", count_connections)]
 application, asgi, celery = app.application, get_asgi_application(), app.celery

@@ -187,7 +187,7 @@ async def expire(client: Mainstem, name: str) -> None:
         except aiohttp.ClientResponseError as error:
             assert error.status == 409
         with suppress(mainstem.ReadTimeoutError):
-            await collect(client.messages(name, timeout_seconds=5))
+            await collect(client.read(name, timeout_seconds=5))
 
 
 async def live_reads() -> int:

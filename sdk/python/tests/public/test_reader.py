@@ -13,6 +13,7 @@ from mainstem import (
     InvalidRequestError,
     NotFoundError,
     UnavailableError,
+    WriterFailedError,
     path,
 )
 
@@ -279,3 +280,27 @@ async def test_lists_follows_and_deletes_all_pages_of_a_folder(connect: Connect,
     assert deletion.deleted == 1005
     assert await client.is_erased(deletion.erase_id) in (False, True)
     assert len(await collect(client.list(name))) == 1
+
+
+@pytest.mark.parametrize("will", [None, "incomplete"])
+@pytest.mark.parametrize("method", ["messages", "text", "read_bytes"])
+@pytest.mark.parametrize("is_live", [False, True])
+async def test_a_failed_stream_does_not_look_finished(
+    client: Mainstem, name: str, method: str, will: str | None, is_live: bool
+) -> None:
+    writer = await client.writer(
+        name, will=will, lease_seconds=200, content_type=None if method == "messages" else "text/plain"
+    )
+    await writer.write("one")
+    if not is_live:
+        await writer.fail()
+    source = getattr(client, method)(name)
+    values = [await anext(source)]
+    await writer.fail()
+    if will:
+        await collect(source, values)
+        assert will in str(values[-1])
+    else:
+        with pytest.raises(WriterFailedError):
+            await collect(source, values)
+    assert (await collect(client.read(name)))[-1].close_reason == "lease_expired"

@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from pathlib import Path
 
 import pytest
+from jobs import reserve, write
 
 from mainstem import Chats
 
@@ -46,15 +47,15 @@ async def test_a_job_that_was_reserved_in_the_backup_is_lost(
         yield "paid"
 
     url = start("old")
-    old = Chats(connect(url, token=None), deadline_seconds=3600)
-    id = await old.reserve(name, "q1")
+    old = Chats(connect(url, token=None))
+    id = await reserve(old, name, "q1")
     await backup("create", tmp_path / "backups", "--url", url)
-    assert await old.write(name, id, model) == "finished"
+    assert await write(old, name, id, model) == "finished"
 
     await backup("restore", tmp_path / "backups", "--data-dir", tmp_path / "new", "--node-id", "a")
     new = Chats(connect(start("new"), token=None), deadline_seconds=3600)
-    assert (await new.write(name, id, model), calls) == ("lost", 1)
-    assert await new.write(name, await new.reserve(name, "q2"), values_of("a")) == "complete"
+    assert (await write(new, name, id, model), calls) == ("lost", 1)
+    assert await write(new, name, await reserve(new, name, "q2"), values_of("a")) == "complete"
     history = await new.history(name)
     assert [part["text"] for one in history.messages for part in one["parts"]] == ["q1", "q2", "a"]
     assert list(history.outcomes.values()) == ["lost"]

@@ -4,7 +4,7 @@ import asyncio
 import inspect
 import logging
 from collections.abc import Callable
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field
 from typing import Any
 
 from .._tasks import keep
@@ -35,7 +35,7 @@ class MessageInfo:
     @property
     def attempt(self) -> int:
         """The attempt number, starting at 1. Errors, timeouts and expired leases count, across all workers.
-        Comparisons, copies, pickles and `asdict` omit it.
+        Comparisons and `asdict` omit it.
         """
         return getattr(self, "_attempt", 1)
 
@@ -46,17 +46,13 @@ class MessageInfo:
     @property
     def crashes(self) -> int:
         """How many earlier attempts ended with an expired lease, usually because the process died. Errors and
-        timeouts do not count. It is 0 below feature level 13. A unit test can assign both this and `attempt`.
+        timeouts do not count. A unit test can assign both this and `attempt`.
         """
         return getattr(self, "_crashes", 0)
 
     @crashes.setter
     def crashes(self, value: int) -> None:
         self._crashes = value
-
-    # Version 0.5.0 could not load a pickle with the attempt.
-    def __getstate__(self) -> object:
-        return getattr(self, "__dict__", None), {one.name: getattr(self, one.name) for one in fields(self)}
 
 
 Handler = Callable[[Any, MessageInfo], object]
@@ -81,7 +77,7 @@ class Consumer:
     call_size: int = 1
     suspects: Suspects = field(default_factory=Suspects)
     pace: Pace = field(default_factory=Pace)
-    # The cluster's limit for retry delays. While it is 0, a node may reject `retry_after_ms` and `whole_appends`.
+    # The cluster's limit for retry delays.
     retry_after_ms_max: int = 0
 
     def __post_init__(self) -> None:

@@ -21,7 +21,7 @@ async def read_grant(connection: Connection, grant: dict[str, Any]) -> list[Any]
             f"{stream} is not a JSON stream, so consumers cannot read it. Delete it and keep such streams outside the "
             "pattern, or run `mainstem subscription skip ID STREAM --offset now` after each write."
         )
-    first = response.headers.get("Stream-Index")  # An older node ignores `indexes`.
+    first = response.headers.get("Stream-Index")
     return decode_response(response)[index - int(first) :] if first and int(first) <= index else []
 
 

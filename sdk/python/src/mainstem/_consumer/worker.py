@@ -20,7 +20,6 @@ from ..errors import MainstemError, NotFoundError, UnavailableError, WrongUrlErr
 from ..errors import PermissionError as DeniedError
 from .batch import LeasedBatch
 from .handler import Consumer
-from .pace import MESSAGES_MAX
 from .policy import Policy, StopCondition
 from .response import decode_response
 from .scheduler import LEASES_MAX, Scheduler
@@ -49,6 +48,7 @@ class Worker:
         self.responded = asyncio.Event()
         self._strays: set[asyncio.Task[None]] = set()
         self._name = f"{socket.gethostname()[:64]}/{secrets.token_hex(6)}"
+        self._path = f"{subscription_path(connection, consumer.name)}/fetch"
         self._batches = Scheduler(self.slots)
         # The batches by lease, each until the server has confirmed its final ack.
         self._held: dict[int, LeasedBatch] = {}
@@ -65,10 +65,10 @@ class Worker:
         self._progress_at = self._end_at = self._stop_at = inf
         self._has_unconfirmed_progress = False
 
-    async def run(self) -> Exception | None:
-        """Works until it is stopped. If the first request is refused, it returns that error, because wakes may work."""
+    async def run(self) -> None:
+        """Works until it is stopped."""
         try:
-            return await self._work()
+            await self._work()
         except asyncio.CancelledError:
             for batch in self._held.values():
                 batch.cancel_call()
@@ -81,12 +81,13 @@ class Worker:
         finally:
             await asyncio.gather(*self._strays, return_exceptions=True)  # The caller may exit.
 
-    async def _work(self) -> Exception | None:
+    async def _work(self) -> None:
         try:
             await self._loop()
         except Exception as cause:
-            if self._is_refusal(cause):
-                return cause
+            if isinstance(cause, MainstemError) and self._is_refusal(cause):
+                text = f"POST {self._path} was refused. Allow this route in your proxy or authorisation service."
+                raise type(cause)(f"{text} {cause}", status=cause.status, reason=cause.reason) from cause
             await self._cancel_all()
             if not isinstance(cause, NotFoundError | DeniedError):  # Only an administrator gets 404.
                 raise
@@ -98,7 +99,6 @@ class Worker:
                 request.cancel()
         if self._error:
             raise self._error
-        return None
 
     def stop(self, error: Exception | None = None) -> None:
         """Begins a clean stop. With an error, `run` raises it at the end."""
@@ -194,7 +194,8 @@ class Worker:
             "seq": self._seq,
             "acks": acks[:LEASES_MAX],
             "max_streams": demand,
-            **self._batch_limit(),
+            "max_messages": self.consumer.pace.limit(self.consumer.call_size),
+            "whole_appends": self.policy.finishes_appends,
             "wait_ms": int(self._wait_seconds(acks, demand) * 1000) if may_wait else 0,
             "exclusive": self.policy.is_exclusive,
             "stop": self._is_stop_requested and self.policy.may_hand_over(condition),
@@ -211,12 +212,6 @@ class Worker:
             case State.EXPIRED | State.STOPPING | State.LEAVING:
                 return 0
 
-    def _batch_limit(self) -> dict[str, Any]:
-        limit = {"max_messages": self.consumer.pace.limit(self.consumer.call_size)}
-        if not self.policy.finishes_appends:
-            return limit
-        return limit | {"whole_appends": True} if self.consumer.retry_after_ms_max else {"max_messages": MESSAGES_MAX}
-
     def _wait_seconds(self, acks: list[dict[str, Any]], demand: int) -> float:
         if not self._batches:
             return _times.FETCH_WAIT_SECONDS if self.policy.is_persistent and demand else 0
@@ -228,7 +223,7 @@ class Worker:
 
     async def _send(self, body: dict[str, Any], is_last: bool) -> Any:
         """Returns the response, or None if the next request replaces this one."""
-        path, wait = f"{subscription_path(self.connection, self.consumer.name)}/fetch", body["wait_ms"] / 1000
+        path, wait = self._path, body["wait_ms"] / 1000
         request = Request("POST", path, JSON, json.dumps(body).encode(), is_long_poll=wait > 0 and not self._batches)
         if self._batches:  # Leave a silent node while there is still time to renew the leases at another.
             request.silence_seconds = wait + max(self.lease_seconds / 4, _times.GRACE_SECONDS)
@@ -289,7 +284,10 @@ class Worker:
             return self._stop_at
         if self._end_at < inf and not self._batches.queued:
             return self._end_at + (_times.LINGER_SECONDS if self._batches else 0)
-        return self._sent_at + _times.ACK_SECONDS if min(self._progress_at, self._end_at) < inf else otherwise
+        if min(self._progress_at, self._end_at) == inf:
+            return otherwise
+        # The batches of a slow response get their time too. A request at their arrival would ask for nothing.
+        return max(self._sent_at, next(iter(self._batches.queued.values()), 0)) + _times.ACK_SECONDS
 
     async def _pause(self, until: float) -> None:
         await self._wait_until(lambda: self._due_at(until))
@@ -332,8 +330,8 @@ class Worker:
             batch.cancel()
         await self._wait_until(lambda: inf if self._batches else 0)
 
-    def _is_refusal(self, error: Exception) -> bool:
-        """Reports whether an error can come from a node, proxy or authorisation service that only knows wakes."""
-        if self.lease_seconds or not isinstance(error, MainstemError):
-            return False
-        return error.status in (401, 403, 404, 405) or error.reason == "UPGRADE_UNFINISHED"
+    def _is_refusal(self, error: MainstemError) -> bool:
+        """Reports whether the first request has failed for its route, and not for its subscription."""
+        return (
+            not self.lease_seconds and error.status in (401, 403, 404, 405) and error.reason != "SUBSCRIPTION_NOT_FOUND"
+        )

@@ -55,12 +55,6 @@ class Loop:
         self.is_first = not self._call._has_had_loop
         """No other agent has run in this attempt."""
 
-    @property
-    def is_from_store(self) -> bool:
-        """A browser can have written only the user messages of the history, and the results of its own tools."""
-        turn = self._call.run.turn
-        return turn.context is not None and not turn.trusts_browser
-
     async def watch(self, values: AsyncGenerator[T, None]) -> AsyncGenerator[T, None]:
         """Returns the values of the adapter. Meanwhile, a hand-over waits for `next_step`, or for the end of the grace.
 

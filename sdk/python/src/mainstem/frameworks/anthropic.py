@@ -5,9 +5,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from .._chats.format.fields import Json
+from .._chats.format.input.readable import IMAGE_TYPES, PDF
 from .._chats.format.prompts import arguments_of, inline_data_of, result_of, result_parts_of
 from .._chats.format.results import name_of
-from ._content import IMAGE_TYPES, PDF, blocks_of, calls_of, pieces_of, text_of
+from ._content import blocks_of, calls_of, pieces_of, text_of
 from ._signatures import reasoning_of
 
 __all__ = ["prompt_of"]

@@ -4,7 +4,6 @@ The chat has the history, so each answer gets a new thread. A checkpointer keeps
 interrupt, and for the next attempt of a run that continues. Unless the graph has a shared one, this is `Thread`.
 """
 
-import secrets
 from collections.abc import AsyncGenerator, Collection, Mapping
 from contextlib import aclosing, closing
 from typing import Any
@@ -61,8 +60,7 @@ async def stream(
     config: RunnableConfig | None = None,
     nodes: Collection[str] | None = None,
     idempotent: Collection[str] = (),
-    keep_hidden: bool = False,
-    keep_state: bool = False,
+    keep_state: bool = True,
     **options: Any,
 ) -> AsyncGenerator[parts.AnswerPart, None]:
     """Runs a compiled graph of LangGraph for `format="parts"`.
@@ -71,9 +69,8 @@ async def stream(
     `astream`.
 
     Each answer runs in a new [thread](#where-a-graph-continues), so that the user can edit the chat. The thread
-    begins with the messages of the chat, in the form in which the graph has left them: with images and reasoning,
-    and without what a guardrail has taken back. What a node only adds lasts for one answer, unless you set
-    [`keep_hidden`](#keep_hidden).
+    begins with [the whole state](#the-state-of-a-graph) that the previous answer has left, as with one thread for the
+    whole chat. The chat stores this state, so it counts towards its quota.
 
     An interrupt of the graph becomes an approval request. The value that you pass to `interrupt` selects what the
     user decides on:
@@ -91,8 +88,7 @@ async def stream(
     An interrupted node resumes from its beginning. Its code before the call of the LLM can therefore run twice.
 
     Args:
-        state: The other fields of the graph's input. Without [`keep_state`](#keep_state), only `messages` carries over
-            from one answer to the next, so pass all other fields for each answer.
+        state: The other fields of the graph's input.
 
             ```python
             langgraph.stream(graph, run, state={"language": "fr"})
@@ -104,11 +100,9 @@ async def stream(
             ```python
             langgraph.stream(graph, run, config={"recursion_limit": 100})
             ```
-        keep_hidden: Later turns get the `messages` exactly as the state had them, as with one thread for the whole
-            chat. This includes what the user does not see, such as the documents that a node has added. The chat
-            stores these messages, so they count towards its quota.
-        keep_state: Each answer begins with [the whole state](#the-state-of-a-graph) that the answer before it has left,
-            as with one thread for the whole chat. It includes `keep_hidden`.
+        keep_state: With `False`, each answer begins anew, with only the last messages of the chat. They keep their
+            images and reasoning, and lack what a guardrail has taken back. Other fields, and the messages that a node
+            adds for the model alone, last for one answer.
         idempotent: As in [`pydantic_ai.stream`](#pydantic_aistream).
     """
     graph = graph.copy({"checkpointer": InMemorySaver()}) if keep_state and not graph.checkpointer else graph
@@ -116,7 +110,7 @@ async def stream(
     while keep_state and run.has_older:
         await run.load_older(limit=200)
     loop, kept = Loop(run, "langgraph", has_secret, starts_tools=True), State(graph, run, keeps_fields=keep_state)
-    history = History(run, loop, has_saver=bool(graph.checkpointer), keeps_hidden=keep_hidden or keep_state)
+    history = History(run, loop, has_saver=bool(graph.checkpointer), keeps_hidden=keep_state)
     attempt = _Attempt(graph, run, loop, Answer(run, nodes), history, kept, config or {}, options)
     async with aclosing(loop.watch(attempt.answer(state or {}, idempotent))) as watched:
         async for value in watched:
@@ -140,9 +134,7 @@ class _Attempt:
         self._thread: Thread | None = None
         self._tools = Tools(graph, sends_early=run.continues)
         decisions = run._call.decisions
-        # The retry of a job that does not continue must not find the thread of an earlier attempt.
-        new_id = run.answer_id if run.continues else secrets.token_hex(8)
-        self._id: str = details_of(decisions[0])["thread"] if decisions else new_id
+        self._id: str = details_of(decisions[0])["thread"] if decisions else run.answer_id
         own = {"thread_id": f"{run.name}/{self._id}", _RUN_KEY: run}
         self._config: RunnableConfig = {**config, "configurable": {**config.get("configurable", {}), **own}}
 

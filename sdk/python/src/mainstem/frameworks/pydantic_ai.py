@@ -1,7 +1,6 @@
 """Runs an agent of Pydantic AI through the framework's own adapters."""
 
 import json
-import re
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Mapping, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import replace
@@ -9,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from pydantic import TypeAdapter, ValidationError
-from pydantic_ai import AgentRunResultEvent, DeferredToolResults, ModelMessage, ModelRequest
+from pydantic_ai import AgentRunResultEvent, ModelMessage, ModelRequest
 from pydantic_ai.agent import AbstractAgent
 from pydantic_ai.messages import sanitize_messages
 from pydantic_ai.ui import UIAdapter
@@ -26,7 +25,6 @@ from .._chats.routes.ag_ui import is_ag_ui
 from .._messages import encode
 from ..errors import InvalidRequestError
 from ._attempts import is_of_answer, reopen, repeated_ids
-from ._content import with_readable_files
 from ._loop import Loop, join_steps
 from ._pydantic_ai.edits import without_edits
 from ._pydantic_ai.history import can_load, has_secret, history_of, is_as_shown
@@ -102,7 +100,7 @@ def stream_ag_ui(
     `approval.id` of a call, or a part with the type `data-interrupt`.
 
     When an attempt of a [run that continues](#runs-that-continue) ends, the response breaks, or ends with
-    `RUN_ERROR` and the code `continued`. The client must then [reconnect](resumable.md#httpagent-of-ag-ui), and gets
+    `RUN_ERROR` and the code `continued`. The client must then reconnect with a POST to `API/ID/stream`, and gets
     the answer from its start. Each attempt begins with the `state` of the request.
 
     Args:
@@ -141,7 +139,7 @@ async def _events_of(
     # The adapter would take its own messages for those of a browser, so it gets none.
     adapter, errors = adapter_of([]), list[Exception]()
     steps, options = await _continue(adapter_of, run, loop, repeated, options)
-    steps.steer = lambda messages: adapter.sanitize_messages(messages_of(_readable(messages, adapter, options)))
+    steps.steer = lambda messages: adapter.sanitize_messages(messages_of(messages))
     steps.value_of_result = partial(_result_of, adapter)
     options["capabilities"] = [*(options.get("capabilities") or ()), *steps.hooks()]
     native, announced = steps.events(adapter.run_stream_native(**options)), {*repeated}
@@ -160,13 +158,6 @@ async def _events_of(
         raise errors[0]
 
 
-# A file that the provider cannot read would fail each later answer of the chat.
-def _readable(messages: list[Json], adapter: UIAdapter, options: dict[str, Any]) -> list[Json]:
-    model = options.get("model") or adapter.agent.model
-    provider = re.split("[-:]", model)[0] if isinstance(model, str) else getattr(model, "system", "")
-    return [with_readable_files(message, provider) for message in messages]
-
-
 # Returns the options with the history, the decisions and the usage so far.
 async def _continue(
     adapter_of: Callable[[list[Any]], UIAdapter],
@@ -183,8 +174,7 @@ async def _continue(
     decided = [*decisions.approvals, *decisions.calls] if decisions else []
 
     def convert(messages: list[Json]) -> list[ModelMessage]:
-        readable = _readable(messages, adapter_of([]), options)
-        return _checked(adapter_of(readable), [*repeated, *decided], is_from_store=loop.is_from_store)
+        return _checked(adapter_of(messages), [*repeated, *decided])
 
     first = options.get("message_history") or []
     steps = Steps(run, loop, history_of(first, stored_steps, convert, repeated, decided), stored_steps)
@@ -194,12 +184,9 @@ async def _continue(
 
 
 # A browser can have named a file in its message, or in the result of its tool. It stores no system note or reasoning.
-def _checked(adapter: UIAdapter, open_ids: list[str], *, is_from_store: bool) -> list[ModelMessage]:
-    if is_from_store:
-        messages = [replace(one, metadata=_without_reserved(one.metadata)) for one in adapter.messages]
-        return [*sanitize_messages(messages, max_authority="operator", resolved_tool_call_ids=open_ids)]
-    known = DeferredToolResults(approvals=dict.fromkeys(open_ids, True))
-    return [*adapter.sanitize_messages(adapter.messages, deferred_tool_results=known)]
+def _checked(adapter: UIAdapter, open_ids: list[str]) -> list[ModelMessage]:
+    messages = [replace(one, metadata=_without_reserved(one.metadata)) for one in adapter.messages]
+    return [*sanitize_messages(messages, max_authority="operator", resolved_tool_call_ids=open_ids)]
 
 
 # The adapter notes the ID of each message there, and `sanitize_messages` would warn of it.

@@ -3,14 +3,10 @@
 import asyncio
 import json
 import re
-import uuid
 from collections.abc import AsyncIterator, Iterable
 from typing import Any
 
 from starlette.responses import StreamingResponse
-
-from mainstem import Mainstem
-from mainstem.asgi import Resumable
 
 SSE = "text/event-stream"
 
@@ -63,12 +59,6 @@ class Call:
         self.is_complete = not message.get("more_body")
 
 
-def wrap(app: Any, client: Mainstem, **options: Any) -> Resumable:
-    owner = uuid.uuid4()
-    defaults = {"paths": ["/chat"], "owner": lambda _: owner, "lease_seconds": 3600}
-    return Resumable(app, mainstem=client, **defaults | options)
-
-
 def streaming(chunks: Iterable[bytes | Exception], media_type: str = SSE) -> StreamingResponse:
     async def body() -> AsyncIterator[bytes]:
         for chunk in chunks:
@@ -77,10 +67,6 @@ def streaming(chunks: Iterable[bytes | Exception], media_type: str = SSE) -> Str
             yield chunk
 
     return StreamingResponse(body(), media_type=media_type, headers={"Set-Cookie": "session=1"})
-
-
-def ask(app: Any, **options: Any) -> Call:
-    return Call(app, "POST /chat", {"answer-id": "a", "accept-encoding": "gzip"}, **options)
 
 
 def numbers(body: bytes) -> list[int]:

@@ -1,4 +1,4 @@
-"""A chat with a history at the middleware, and the steps of sdk/chat-scenarios.json."""
+"""An application with a chat, and the steps of sdk/chat-scenarios.json."""
 
 import asyncio
 import json
@@ -11,11 +11,9 @@ from typing import Any
 from calls import Call
 from followers import Followers, poll
 from starlette.requests import Request
-from starlette.responses import StreamingResponse
 from workers import eventually
 
-from mainstem import Chats, Mainstem
-from mainstem.asgi import Resumable, RunningAnswer, answer_of
+from mainstem import Chats, Mainstem, ModelRun
 
 import times
 from cluster import ROOT
@@ -56,48 +54,56 @@ def chunks_in(body: bytes) -> list[Any]:
     return [json.loads(line[6:]) for line in body.decode().split("\n") if line.startswith("data: {")]
 
 
+class Worker:
+    """A server with the routes of a chat at /chat."""
+
+    def __init__(
+        self, folder: str, model: Any, overlap: Any = "replace", format: Any = "ai-sdk", **options: Any
+    ) -> None:
+        self.chats = Chats(**options)
+        self._folder, self._model, self._options = folder, model, {"overlap": overlap, "format": format}
+
+    async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
+        id = scope["path"].removeprefix("/chat").removesuffix("/stream")[1:]
+        request = Request({**scope, "path_params": {"id": id}}, receive)
+        if id:
+            response = await self.chats.serve(self._folder, request)
+        elif request.method == "POST":
+            response = await self.chats.answer(self._folder, request, self._model, **self._options)
+        else:
+            response = await self.chats.serve_list(self._folder, request)
+        await response(scope, receive, send)
+
+
 class Application:
-    """Its route sends the next script. A script has events, gates, exceptions, and "steer" for new user messages."""
+    """Its model yields the next script. A script has events, gates, exceptions, and "steer" for new user messages."""
 
     def __init__(self, client: Mainstem, **options: Any) -> None:
         self.client, self.chats, self.owner = client, Chats(client), uuid.uuid4().hex
         self.folder = f"users/{self.owner}/chats/"
         self.name = f"{self.folder}c"
         self.scripts: list[list[Any]] = []
-        self.answers: list[RunningAnswer] = []
-        self.bodies: list[Any] = []
+        self.answers: list[ModelRun] = []
         self.named: dict[str, Asked] = {}
         self.followers = Followers(summary)
-        self.headers = AI_SDK
-        self.options = {"paths": ["/chat"], "owner": lambda _: self.owner, "prefix": "users/{owner}/chats/"}
         # The scenarios have the names of JavaScript.
         options = {re.sub("[A-Z]", r"_\g<0>", name).lower(): value for name, value in options.items()}
-        self.options |= {"lease_seconds": 3600, "history": True, **options}
+        self.options = {"lease_seconds": 3600, **options}
 
-    def worker(self, **options: Any) -> Resumable:
-        return Resumable(self.route, **{"mainstem": self.client, **self.options, **options})
+    def worker(self, **options: Any) -> "Worker":
+        return Worker(self.folder, **{"mainstem": self.client, "model": self.model, **self.options, **options})
 
-    async def route(self, scope: Any, receive: Any, send: Any) -> None:
-        self.bodies.append(await Request(scope, receive).json())
-        self.answers.append(answer := answer_of(scope))
-        script = self.scripts.pop(0)
-        await (script if callable(script) else self.response(script, answer))(scope, receive, send)
-
-    def response(self, script: list[Any], answer: RunningAnswer) -> StreamingResponse:
-        async def events() -> AsyncIterator[str]:
-            for step in script:
-                if isinstance(step, asyncio.Event):
-                    await step.wait()
-                elif isinstance(step, Exception):
-                    raise step
-                elif step == "steer":
-                    await eventually(answer.steering)
-                else:
-                    yield step if isinstance(step, str) else f"data: {json.dumps(step)}\n\n"
-            if self.headers:
-                yield "data: [DONE]\n\n"
-
-        return StreamingResponse(events(), headers=self.headers, media_type="text/event-stream")
+    async def model(self, run: ModelRun) -> AsyncIterator[Any]:
+        self.answers.append(run)
+        for step in self.scripts.pop(0):
+            if isinstance(step, asyncio.Event):
+                await step.wait()
+            elif isinstance(step, Exception):
+                raise step
+            elif step == "steer":
+                await eventually(run.steering)
+            else:
+                yield step
 
     def ask(self, messages: list[Any], script: Any = None, worker: Any = None, **fields: Any) -> Call:
         self.scripts += [] if script is None else [script]
@@ -130,7 +136,7 @@ class Application:
             refusal = "unpermitted" if b"page_tools" in asked.body else b"has changed" in asked.body
             assert refusal == step.get("refused", False)
             assert "model" not in step or summary(self.answers[-1].messages) == step["model"]
-            for messages in (self.answers[-1].messages, self.bodies[-1]["messages"]) if "calls" in step else ():
+            for messages in [self.answers[-1].messages] if "calls" in step else ():
                 calls = [[part["type"], part["input"]] for one in messages for part in one["parts"] if "input" in part]
                 assert calls == step["calls"]
             self.scripts.clear()
@@ -183,34 +189,31 @@ class Asked:
         self.is_aborted = False
         self._app, self._script, self._question = app, events_of(step), message(step["request"]["messages"][-1])
         self._paused_after: int | None = None
-        # A model gets steering user messages only at a worker with this option.
-        options = app.options | options_of(step) | ({"overlap": "steer"} if "steer" in self._script else {})
-        self._worker = Resumable(self._route, mainstem=app.client, **options)
+        self._worker = app.worker(model=self._model, **options_of(step))
         self.call = app.ask(worker=self._worker, **step["request"])
         self.id = ""
 
     async def has_paused(self) -> bool:
         # A tab gets the ID of a waiting user message only with its response.
-        self.id = next(iter(times.runs_of(self._worker)), self.id)
+        self.id = next(iter(times.runs_of(self._worker.chats)), self.id)
         waiting = (await self._app.chats.history(self._app.name)).waiting
         info = await self._app.client.info(f"{self._app.name}/answers/{self.id}") if self.id else None
         return (
-            self.call.task.done() or self._question in waiting or bool(info and info.next_index == self._paused_after)
+            self.call.task.done()
+            or self._question in waiting
+            or bool(info and self._paused_after is not None and info.next_index >= self._paused_after)
         )
 
-    async def _route(self, scope: Any, receive: Any, send: Any) -> None:
-        if messages := await answer_of(scope).accept():
-            events = self._model(messages, answer_of(scope))
-            await StreamingResponse(events, headers=AI_SDK, media_type="text/event-stream")(scope, receive, send)
-
-    async def _model(self, messages: list[Any], answer: RunningAnswer) -> AsyncIterator[str]:
-        self.prompt, self.is_aborted = summary(messages), True
+    async def _model(self, answer: ModelRun) -> AsyncIterator[Any]:
+        self.prompt, self.is_aborted = summary(answer.messages), True
         for i, step in enumerate(self._script):
             if isinstance(step, str):
-                self._paused_after = i
+                self._paused_after = i + all(
+                    one["type"] != "start" for one in self._script[:i] if isinstance(one, dict)
+                )
                 await (self.gate.wait() if step == "pause" else eventually(answer.steering))
             else:
-                yield f"data: {json.dumps(step)}\n\n"
+                yield step
         self.is_aborted = False
 
 

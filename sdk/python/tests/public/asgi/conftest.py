@@ -8,18 +8,8 @@ import pytest
 from environments import Environment, environments_of
 from workers import Model, User, Worker, eventually
 
-from mainstem import Mainstem
-from mainstem.asgi import Resumable
-
-import times
 from cluster import Cluster
 from support import files_of_tasks, has_no_live_reads
-
-
-@pytest.fixture
-def unlogged() -> None:
-    """A model starts and its response ends without the log, for a test that holds back the store."""
-    times.change(unlogged=0.1, end=0.1)
 
 
 @pytest.fixture
@@ -29,7 +19,7 @@ def model() -> Model:
 
 @pytest.fixture
 def errors() -> Iterator[list[logging.LogRecord]]:
-    """The logged errors of the middleware, uvicorn and asyncio. A test removes those that it expects."""
+    """The logged errors of the package, uvicorn and asyncio. A test removes those that it expects."""
     records: list[logging.LogRecord] = []
     handler = logging.Handler(logging.ERROR)
     handler.emit = records.append
@@ -53,14 +43,11 @@ def environment(environments: dict[str, Environment], request: pytest.FixtureReq
 
 @pytest.fixture
 async def start(environment: Environment, errors: object) -> AsyncIterator[Callable[..., str]]:
-    """Starts a worker with its own client, and returns its URL. The test fails if it leaves a task or a socket."""
+    """Starts a worker, and returns its URL. The test fails if it leaves a task or a socket."""
     workers: list[Worker] = []
-    stores: list[Mainstem] = []
 
-    def start(app: Any, *, is_wrapped: bool = True, where: Environment = environment, **options: Any) -> str:
-        stores.append(options.pop("mainstem", None) or where.connect())
-        options = {"paths": ["/chat"], "prefix": where.prefix, "lease_seconds": 3600, **options}
-        workers.append(Worker(Resumable(app, mainstem=stores[-1], **options) if is_wrapped else app))
+    def start(app: Any) -> str:
+        workers.append(Worker(app))
         return workers[-1].url
 
     yield start
@@ -70,7 +57,7 @@ async def start(environment: Environment, errors: object) -> AsyncIterator[Calla
     finally:
         for worker in workers:
             worker.should_exit = worker.force_exit = True
-        await asyncio.gather(*(worker.task for worker in workers), *(store.aclose() for store in stores))
+        await asyncio.gather(*(worker.task for worker in workers))
 
 
 @pytest.fixture

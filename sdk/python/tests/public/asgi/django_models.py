@@ -17,6 +17,7 @@ from collections.abc import AsyncIterator, Iterator
 from typing import Any
 
 import django
+import jobs
 from django.conf import settings
 from django.db import connection, models
 from django.db.backends.signals import connection_created
@@ -56,7 +57,7 @@ def blocking_model(_: object) -> Iterator[str]:
 
 CLIENT = {"url": os.environ["DS_URL"].split(","), "token": os.environ["DS_TOKEN"], "retry_seconds": 90}
 RUNS = {"format": "text", "deadline_seconds": 7200}
-chats = blocking.Chats(blocking.Mainstem(**CLIENT), lease_seconds=3600, deadline_seconds=3600)
+chats = blocking.Chats(blocking.Mainstem(**CLIENT), lease_seconds=3600)
 
 
 def answer(name: str, model: Any) -> None:
@@ -64,7 +65,7 @@ def answer(name: str, model: Any) -> None:
 
 
 def write(name: str, model: Any) -> None:
-    chats.write(name, chats.reserve(name, "q", format="text"), model, is_last=True)
+    jobs.work(chats, name, "q", model)
 
 
 def later_attempt(name: str, model: Any) -> None:
@@ -79,8 +80,8 @@ def later_attempt(name: str, model: Any) -> None:
 def async_write(name: str, model: Any) -> None:
     async def main() -> None:
         async with mainstem.Mainstem(**CLIENT) as client:
-            own = mainstem.Chats(client, lease_seconds=3600, deadline_seconds=3600)
-            await own.write(name, await own.reserve(name, "q", format="text"), model, is_last=True)
+            own = mainstem.Chats(client, lease_seconds=3600)
+            await jobs.write(own, name, await jobs.reserve(own, name, "q", format="text"), model)
 
     asyncio.run(main())
 

@@ -16,6 +16,7 @@ import pytest
 from asgiref.sync import sync_to_async
 from django.conf import settings
 from django.db import DatabaseError, connection, connections, models
+from jobs import reserve, write
 
 from mainstem import Chats, Mainstem, ModelRun, parts
 
@@ -69,7 +70,7 @@ async def answer(chats: Chats, work: Callable[[], Awaitable[object]]) -> None:
         yield "done"
 
     name = f"{PREFIX}-{uuid4()}"
-    task = asyncio.create_task(chats.write(name, await chats.reserve(name, "q", format="text"), model, is_last=True))
+    task = asyncio.create_task(write(chats, name, await reserve(chats, name, "q", format="text"), model))
     await asyncio.wait_for(asyncio.shield(task), 60)
     assert parts.text_of((await chats.history(name)).messages[-1]) == "done", work.__name__
 
@@ -109,7 +110,7 @@ async def check_close_beside_cursors(chats: Chats) -> None:
 
 async def main() -> None:
     async with Mainstem(os.environ["DS_URL"].split(","), token=os.environ["DS_TOKEN"], retry_seconds=90) as client:
-        chats = Chats(client, lease_seconds=3600, deadline_seconds=3600)
+        chats = Chats(client, lease_seconds=3600)
         try:
             await answer(chats, keeps_cursor_after_error)
             await answer(chats, reconnects_after_failover)

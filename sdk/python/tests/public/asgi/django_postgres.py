@@ -13,6 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import django
+import jobs
 from asgiref.sync import sync_to_async
 from django.conf import settings
 from django.db import connection, models
@@ -61,14 +62,14 @@ def answer(name: str, model: Any) -> None:
 
 
 def write(name: str, model: Any) -> None:
-    chats.write(name, chats.reserve(name, "q", format="text"), model, is_last=True)
+    jobs.work(chats, name, "q", model)
 
 
 def async_write(name: str, model: Any) -> None:
     async def main() -> None:
         async with mainstem.Mainstem(**CLIENT) as client:
             own = mainstem.Chats(client, **CHATS)
-            await own.write(name, await own.reserve(name, "q", format="text"), model, is_last=True)
+            await jobs.write(own, name, await jobs.reserve(own, name, "q", format="text"), model)
 
     asyncio.run(main())
 

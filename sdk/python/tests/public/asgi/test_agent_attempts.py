@@ -10,6 +10,7 @@ import httpx
 import pytest
 from calls import Call
 from chats import chunks_in
+from jobs import reserve, write
 from scripted import Script, openai_model
 from test_agents import FRAMEWORKS, PAY, RAINS, RUNS, SEARCH, Page, fail_once, open_page
 from workers import eventually
@@ -569,8 +570,8 @@ async def test_job_that_continues_keeps_its_steps(open_page: Callable[..., Page]
     await eventually(lambda: jobs)
     fail_once(page.script, "result: found")
     with pytest.raises(ConnectionError, match="overloaded"):
-        await page.chats.write(*jobs[0], model, continues=True)
-    assert await page.chats.write(*jobs[0], model, continues=True) == "finished"
+        await write(page.chats, *jobs[0], model)
+    assert await write(page.chats, *jobs[0], model) == "finished"
     with broken_response():
         await asked
     assert (page.script.prompts[1:], page.script.effects) == ([[*SEARCH, "result: found"]], ["search Oslo"])
@@ -587,6 +588,6 @@ async def test_code_of_the_guide_answers(open_page: Callable[..., Page]) -> None
 
 async def test_one_name_in_place_of_a_list_is_an_error(open_page: Callable[..., Page]) -> None:
     page = open_page("pydantic-ai")
-    id = await page.chats.reserve(page.name, "hello", format="ai-sdk")
+    id = await reserve(page.chats, page.name, "hello", format="ai-sdk")
     with pytest.raises(InvalidRequestError, match="no list of names"):
-        await page.chats.write(page.name, id, Servers(page, "search").model, is_last=True)
+        await write(page.chats, page.name, id, Servers(page, "search").model)

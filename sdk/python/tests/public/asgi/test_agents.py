@@ -1,10 +1,9 @@
 """Runs the code of docs/guides/frameworks.md with the real frameworks, and checks what their models get."""
 
 import asyncio
-import json
 import re
 import uuid
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Callable
 from contextlib import nullcontext
 from types import SimpleNamespace
 from typing import Any
@@ -12,12 +11,11 @@ from typing import Any
 import pytest
 from calls import Call
 from chats import chunks_in, summary
-from fastapi import FastAPI, Request
+from jobs import reserve, write
 from scripted import Script, langchain_model, openai_model, pydantic_ai_model
 from workers import eventually
 
 from mainstem import Chats, Mainstem
-from mainstem.asgi import Resumable, answer_of
 
 import times
 from cluster import ROOT
@@ -48,7 +46,7 @@ class Page:
         (code, llm), user = SETUPS[setup], uuid.uuid4().hex
         self.script, self.is_ag_ui, self.name = Script(), setup == "ag-ui", f"users/{user}/chats/c"
         # A long lease survives a stall of the machine.
-        self.client, self.chats = client, Chats(client, lease_seconds=3600, deadline_seconds=3600)
+        self.client, self.chats = client, Chats(client, lease_seconds=3600)
         self.names = {
             "given": self.chats,
             "airline": self.script,
@@ -240,8 +238,8 @@ async def test_job_runs_the_same_model(open_page: Open, framework: str, failures
         for _ in range(failures):
             fail_once(page.script, "result: receipt")
             with pytest.raises(ConnectionError, match="overloaded"):
-                await page.chats.write(*jobs[0], model)
-        assert await page.chats.write(*jobs.pop(), model) == "finished"
+                await write(page.chats, *jobs[0], model)
+        assert await write(page.chats, *jobs.pop(), model) == "finished"
         # A new attempt breaks the response on purpose.
         with broken_response() if failures else nullcontext():
             await request
@@ -272,10 +270,10 @@ def fail_once(script: Script, last_line: str) -> None:
 async def test_job_retries_after_an_error_of_the_model(open_page: Open, framework: str) -> None:
     page = open_page(framework)
     fail_once(page.script, "user: hello")
-    id = await page.chats.reserve(page.name, "hello", format="ai-sdk" if framework == "pydantic-ai" else "parts")
+    id = await reserve(page.chats, page.name, "hello", format="ai-sdk" if framework == "pydantic-ai" else "parts")
     with pytest.raises(ConnectionError, match="overloaded"):
-        await page.chats.write(page.name, id, page.names["model"])
-    assert await page.chats.write(page.name, id, page.names["model"]) == "finished"
+        await write(page.chats, page.name, id, page.names["model"])
+    assert await write(page.chats, page.name, id, page.names["model"]) == "finished"
     assert await page.texts() == ["hello", "It rains."]
 
 
@@ -288,10 +286,10 @@ async def test_langgraph_continues_an_approval_in_the_retry_of_a_job(open_page: 
     answer["parts"][-1]["state"], answer["parts"][-1]["approval"]["approved"] = "approval-responded", True
     page.script.respond = lambda prompt: respond(["user: use search"] if prompt[-1] == "result: receipt" else prompt)
     fail_once(page.script, last_line)
-    id = await page.chats.reserve(page.name, {"messages": [answer]}, format="parts")
+    id = await reserve(page.chats, page.name, {"messages": [answer]}, format="parts")
     with pytest.raises(ConnectionError, match="overloaded"):
-        await page.chats.write(page.name, id, page.names["model"])
-    assert await page.chats.write(page.name, id, page.names["model"]) == "finished"
+        await write(page.chats, page.name, id, page.names["model"])
+    assert await write(page.chats, page.name, id, page.names["model"]) == "finished"
     assert page.script.effects == ["pay 90", "search Oslo"]
     assert await page.next_prompt() == [*PAY, "result: receipt", *SEARCH[1:], "result: found", RAINS]
 
@@ -301,7 +299,7 @@ async def reserve_approved_payment(page: Page) -> str:
     await page.texts()
     answer = (await page.chats.history(page.name)).messages[-1]
     answer["parts"][-1]["state"], answer["parts"][-1]["approval"]["approved"] = "approval-responded", True
-    return await page.chats.reserve(page.name, {"messages": [answer]}, format="parts")
+    return await reserve(page.chats, page.name, {"messages": [answer]}, format="parts")
 
 
 @pytest.mark.parametrize("case", ["subgraph", "durability"])
@@ -319,7 +317,7 @@ async def test_langgraph_keeps_a_result_that_its_checkpoints_lack(open_page: Ope
     for is_last in False, True:
         fail_once(page.script, "result: receipt")
         with pytest.raises(ConnectionError):
-            await page.chats.write(page.name, id, model, is_last=is_last)
+            await write(page.chats, page.name, id, model, is_last=is_last)
     assert (await page.texts(), page.script.effects) == (["use pay", "Wait. output-available"], ["pay 90"])
 
 
@@ -333,8 +331,8 @@ async def test_langgraph_retries_a_job_that_fails_after_the_graph(open_page: Ope
 
     id = await reserve_approved_payment(page)
     with pytest.raises(ConnectionError, match="usage"):
-        await page.chats.write(page.name, id, failing)
-    assert await page.chats.write(page.name, id, page.names["model"]) == "finished"
+        await write(page.chats, page.name, id, failing)
+    assert await write(page.chats, page.name, id, page.names["model"]) == "finished"
     assert (await page.texts(), page.script.effects) == (["use pay", "Wait. output-available It rains."], ["pay 90"])
     assert (len(page.script.prompts), page.names["graph"].checkpointer.storage) == (2, {})
 
@@ -350,8 +348,8 @@ graph = outer.add_edge(START, "inner").compile(InMemorySaver())
     page = open_page("langgraph", lambda guide: guide + code)
     id = await reserve_approved_payment(page)
     with pytest.raises(ConnectionError, match="usage"):
-        await page.chats.write(page.name, id, page.names["model"])
-    assert await page.chats.write(page.name, id, page.names["model"]) == "finished"
+        await write(page.chats, page.name, id, page.names["model"])
+    assert await write(page.chats, page.name, id, page.names["model"]) == "finished"
     assert await page.texts() == ["use pay", "Wait. output-available It rains."]
 
 
@@ -521,92 +519,3 @@ def test_each_framework_gets_the_files_of_a_user_message_and_no_unknown_part() -
     user, assistant = openai_agents.messages_of(messages)
     assert [one.get("text") or one["image_url"] for one in user["content"]] == ["See", image["url"]]
     assert assistant == {"role": "assistant", "content": "Nice"}
-
-
-def wrap_adapter(page: Page, check: Callable[[Request], Awaitable[object]] | None = None, **options: Any) -> None:
-    """Replaces the application with an unchanged route of Pydantic AI behind the middleware."""
-    from pydantic_ai.ui.ag_ui import AGUIAdapter
-    from pydantic_ai.ui.vercel_ai import VercelAIAdapter
-
-    app, agent, path = FastAPI(), page.names["agent"], "/api/agent" if page.is_ag_ui else "/api/chat"
-
-    @app.post(path)
-    async def chat(request: Request) -> Any:
-        page.names["answer"] = answer_of(request)
-        if check:
-            await check(request)
-        if page.is_ag_ui:
-            return await AGUIAdapter.dispatch_request(request, agent=agent)
-        return await VercelAIAdapter.dispatch_request(request, agent=agent, sdk_version=6)
-
-    owner, client = page.name.split("/")[1], page.client
-    place = {"paths": [path], "owner": lambda _: owner, "prefix": "users/{owner}/chats/"}
-    page.app = Resumable(app, mainstem=client, **place, history=True, lease_seconds=3600, **options)
-
-
-@pytest.mark.parametrize("context", ["page", "store"])
-async def test_middleware_runs_the_stored_call_of_an_interrupt_once(open_page: Open, context: str) -> None:
-    page = open_page("ag-ui")
-    wrap_adapter(page, context=context)
-    events = chunks_in((await page.ask("use pay")).body)
-    id = next(event["toolCallId"] for event in events if event["type"] == "TOOL_CALL_START")
-    # The tab shows another amount than the model has asked for.
-    call = {"id": id, "type": "function", "function": {"name": "pay", "arguments": json.dumps({"euros": 1})}}
-    page.shown = [{"id": "use pay", "role": "user", "content": "use pay"}]
-    page.shown.append({"id": "a", "role": "assistant", "content": "Wait.", "toolCalls": [call]})
-    await page.texts()
-    send = await page.decision(True)
-    ends = [chunks_in(one.body)[-1]["type"] for one in await asyncio.gather(send(), send())]
-    assert (sorted(ends), page.script.effects) == (["RUN_ERROR", "RUN_FINISHED"], ["pay 90"])
-    assert await page.texts() == ["use pay", "Wait. output-available It rains."]
-
-
-@pytest.mark.parametrize(
-    ("framework", "context"), [("pydantic-ai", "page"), ("pydantic-ai", "store"), ("ag-ui", "store")]
-)
-async def test_middleware_gives_a_steered_user_message_to_the_next_model(
-    open_page: Open, framework: str, context: str
-) -> None:
-    from pydantic_ai import RunContext
-
-    page = open_page(framework)
-    wrap_adapter(page, lambda request: answer_of(request).accept(), context=context, overlap="steer")
-
-    @page.names["agent"].tool
-    async def listen(run: RunContext[None]) -> str:
-        answer, taken = page.names["answer"], []
-
-        async def has_taken() -> bool:
-            taken.extend(await answer.steering())
-            return bool(taken)
-
-        page.script.effects.append("listen")
-        await eventually(has_taken)
-        run.enqueue(taken[0]["parts"][0]["text"])
-        return "heard"
-
-    asked = page.ask("use listen")
-    await eventually(lambda: page.script.effects)
-    await page.ask("cheaper"), await asked
-    await page.texts()
-    if context == "page":
-        page.shown = (await page.chats.history(page.name)).messages
-    steered = ["user: use listen", "assistant: Wait.", "call: listen", "result: heard", "user: cheaper", RAINS]
-    assert await page.next_prompt() == steered
-
-
-@pytest.mark.parametrize("context", ["page", "store"])
-@pytest.mark.parametrize("framework", ["pydantic-ai", "ag-ui"])
-async def test_middleware_gives_a_late_user_message_the_previous_answer(
-    open_page: Open, framework: str, context: str
-) -> None:
-    page = open_page(framework)
-    wrap_adapter(page, lambda request: answer_of(request).accept(), context=context, overlap="steer")
-    page.script.gate.clear()
-    asked = page.ask("use search")
-    await eventually(lambda: page.script.effects)
-    late = page.ask("why")
-    await eventually(page.has_waiting)
-    page.script.gate.set()
-    await asked, await late
-    assert page.script.prompts[-1] == [*SEARCH, "result: found", RAINS, "user: why"]

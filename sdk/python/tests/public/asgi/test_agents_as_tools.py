@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from jobs import reserve, write
 from samples import read_samples, read_streams, restore_streams, write_sample
 
 from mainstem import Chats, Mainstem
@@ -82,10 +83,8 @@ async def ask(client: Mainstem, name: str, agent: Any, question: str, **options:
     from mainstem.frameworks import openai_agents
 
     chats = Chats(client, lease_seconds=3600)
-    reserved = await chats.reserve(name, question, format="parts")
-    await chats.write(
-        name, reserved, lambda run: openai_agents.stream(agent, run, **options), is_last=True, continues=True
-    )
+    reserved = await reserve(chats, name, question, format="parts")
+    await write(chats, name, reserved, lambda run: openai_agents.stream(agent, run, **options))
 
 
 async def prompts_alone(script: list[list[str]], **options: Any) -> list[Any]:

@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 from calls import Call
 from chats import chunks_in, message, summary
+from jobs import queued, reserve, write
 from pydantic import BaseModel
 from starlette.applications import Starlette
 from starlette.requests import Request
@@ -22,7 +23,6 @@ from workers import eventually
 from mainstem import Chats, ConflictError, InvalidRequestError, Mainstem, ModelRun, UnavailableError, blocking, parts
 
 import times
-from cluster import Cluster
 from support import Connect, Proxy
 
 pytestmark = pytest.mark.usefixtures("errors")
@@ -33,11 +33,11 @@ class Site:
 
     def __init__(self, client: Mainstem, has_jobs: bool = False, **options: Any) -> None:
         self.client = client
-        self.chats = Chats(client, **{"lease_seconds": 3600, "deadline_seconds": 3600, **options})
+        self.chats = Chats(client, **{"lease_seconds": 3600, **options})
         self.folder = f"users/{uuid.uuid4().hex}/chats/"
         self.name = f"{self.folder}c"
         self.has_jobs = has_jobs
-        self.jobs: list[asyncio.Task[str]] = []
+        self.jobs: list[asyncio.Task[None]] = []
         self.prompts: list[list[str]] = []
 
     def ask(self, question: Any, model: Any, fields: dict[str, Any] | None = None, **options: Any) -> Call:
@@ -45,12 +45,9 @@ class Site:
             self.prompts.append(summary(run.messages))
             return model(run)
 
-        async def send(name: str, id: str) -> None:
-            self.jobs.append(asyncio.create_task(self.chats.write(name, id, noting, is_last=True)))
-
         async def route(request: Request) -> Any:
-            way = {"job": send} if self.has_jobs else {"model": noting}
-            return await self.chats.answer(self.name, await request.json(), **way | options)
+            way = queued(self.chats, noting, self.jobs) if self.has_jobs else noting
+            return await self.chats.answer(self.name, await request.json(), way, **options)
 
         body = {"id": "c", "messages": [message(question)], **(fields or {})}
         return Call(Starlette(routes=[Route("/", route, methods=["POST"])]), "POST /", body=body)
@@ -115,7 +112,6 @@ async def test_model_gets_the_history_and_the_fields_of_the_tab(site: Site) -> N
     await site.ask("q2", model, {"tone": "a2", "messages": invented})
     assert site.prompts == [["q1"], ["q1", "a1", "q2"]]
     assert await site.history() == (["q1", "a1", "q2", "a2"], [])
-    assert [job.result() for job in site.jobs] == ["finished"] * 2 * site.has_jobs
 
 
 async def test_stop_cancels_the_model_once(site: Site) -> None:
@@ -253,7 +249,7 @@ async def test_failure_of_the_model_reaches_the_tab_without_its_text(
     asked = await site.ask("q", saying("a", last))
     assert "is incomplete" in chunks_in(asked.body)[-1]["errorText"] and cause.encode() not in asked.body
     assert await site.history() == (["q", "a"], ["failed"])
-    assert cause in str(site.jobs[0].exception() if site.has_jobs else errors.pop().exc_info[1])
+    assert cause in str(errors.pop().exc_info[1])
 
 
 @pytest.mark.parametrize("has_jobs", [False, True])
@@ -272,7 +268,6 @@ async def test_silent_model_fails(
     asked = await site.ask("q", saying(asyncio.Event()))
     assert chunks_in(asked.body)[-1]["errorText"] == "The model has sent nothing for 0.05 seconds. Ask again."
     assert (await site.history())[1] == ["failed"] and "Raise silence_seconds" in errors.pop().getMessage()
-    assert [job.result() for job in site.jobs] == ["failed"] * has_jobs
 
 
 async def test_steady_model_outlasts_its_limit_for_silence(connect: Connect, errors: list[logging.LogRecord]) -> None:
@@ -308,31 +303,6 @@ async def test_blocked_chat_starts_no_model(site: Site) -> None:
     assert ((await site.ask("q", saying("a"))).status, site.prompts, site.jobs) == (409, [], [])
 
 
-async def test_failed_attempt_breaks_the_response_and_the_tab_resumes(connect: Connect) -> None:
-    site, sent = Site(connect(), has_jobs=True), []
-    asked = site.ask("q", None, job=lambda *job: sent.append(job))
-    await eventually(lambda: sent)
-    with pytest.raises(RuntimeError):
-        await site.chats.write(*sent[0], saying("old", RuntimeError()))
-    await eventually(lambda: text_in(asked.body))
-    assert await site.chats.write(*sent[0], saying("new")) == "finished"
-    assert (text_in((await asked).body), asked.is_complete) == ("old", False)
-    rest = await site.serve(f"GET /c/stream?answer={sent[0][1]}&from={len(chunks_in(asked.body))}")
-    assert (chunks_in(rest.body)[0], text_in(rest.body)) == (
-        {"mainstem": "attempt", "number": 2, "cause": "retry", "kept": 0},
-        "new",
-    )
-    assert await site.history() == (["q", "new"], [])
-    assert await site.chats.write(*sent[0], saying(AssertionError())) == "replaced"
-
-
-async def test_job_that_cannot_be_sent_fails_its_answer(connect: Connect) -> None:
-    site = Site(connect())
-    with pytest.raises(ZeroDivisionError):
-        await site.chats.answer(site.name, "q", job=lambda *_: 1 / 0)
-    assert await site.history() == (["q"], ["failed"])
-
-
 @pytest.mark.parametrize("is_delivered", [False, True])
 async def test_approval_is_open_again_if_no_worker_has_seen_it(connect: Connect, is_delivered: bool) -> None:
     site = Site(connect())
@@ -340,11 +310,6 @@ async def test_approval_is_open_again_if_no_worker_has_seen_it(connect: Connect,
     answer = (await site.chats.history(site.name)).messages[-1]
     call = answer["parts"][-1]
     call |= {"state": "approval-responded", "approval": {**call["approval"], "approved": True}}
-
-    async def send(name: str, id: str) -> None:
-        if is_delivered:
-            await site.chats.write(name, id, saying(OSError()))
-        raise OSError
 
     with pytest.raises(OSError):
         await site.chats.answer(site.name, {"messages": [answer]}, job=send, format="parts")
@@ -355,19 +320,19 @@ async def test_approval_is_open_again_if_no_worker_has_seen_it(connect: Connect,
 
 async def test_waiting_job_leaves_its_worker_to_a_retry(connect: Connect) -> None:
     site = Site(connect())
-    first, second = [await site.chats.reserve(site.name, q, format="text", overlap="wait") for q in ("q1", "q2")]
+    first, second = [await reserve(site.chats, site.name, q, format="text", overlap="wait") for q in ("q1", "q2")]
     with pytest.raises(RuntimeError):
-        await site.chats.write(site.name, first, saying(RuntimeError()))
+        await write(site.chats, site.name, first, saying(RuntimeError()))
     with pytest.raises(UnavailableError, match="waits for the retry"):
-        await site.chats.write(site.name, second, saying("early"))
+        await write(site.chats, site.name, second, saying("early"))
 
     async def retry(_: ModelRun) -> AsyncIterator[str]:
         # Behind a running attempt, the job waits.
         assert "retry" not in (await site.client.info(f"{site.name}/answers/{first}")).labels
-        site.jobs.append(asyncio.create_task(site.chats.write(site.name, second, saying("a2"))))
+        site.jobs.append(asyncio.create_task(write(site.chats, site.name, second, saying("a2"))))
         yield "a1"
 
-    assert await site.chats.write(site.name, first, retry) == "finished"
+    assert await write(site.chats, site.name, first, retry) == "finished"
     assert await site.history() == (["q1", "a1", "q2", "a2"], [])
 
 
@@ -390,10 +355,10 @@ async def test_blocking_function_is_called_in_the_thread_of_its_values(site: Sit
 
 async def test_reserve_takes_the_body_of_a_tab(connect: Connect) -> None:
     site = Site(connect())
-    id = await site.chats.reserve(site.name, {"messages": [message("q")]})
-    assert await site.chats.write(site.name, id, saying("a")) == "finished"
+    id = await reserve(site.chats, site.name, {"messages": [message("q")]})
+    assert await write(site.chats, site.name, id, saying("a")) == "finished"
     with pytest.raises(ConflictError, match="has changed on another page"):
-        await site.chats.reserve(site.name, {"messages": [message("q"), message("a9")]})
+        await reserve(site.chats, site.name, {"messages": [message("q"), message("a9")]})
     assert await site.history() == (["q", "a"], [])
 
 
@@ -405,7 +370,7 @@ async def test_kinds_of_user_messages_and_of_models(connect: Connect) -> None:
     async def stream(run: ModelRun) -> AsyncIterator[str]:
         return saying(str(len(run.messages)))(run)
 
-    site, body = Site(connect(), context="page"), {"id": "c", "messages": [message("q3")]}
+    site, body = Site(connect()), {"id": "c", "messages": [message("q3")]}
     # The name of the chat can also be that of a stream of the application.
     await site.client.append(site.name, "own", create=True)
     for question, model in ("q1", stream), (message("q2"), stream), (Body(**body), lambda _: ["x", "y"]):
@@ -439,39 +404,9 @@ async def test_user_message_gets_a_status_without_the_store(
     errors.clear()
 
 
-async def test_tab_of_a_job_waits_for_the_store(
-    connect: Connect, proxy: Proxy, errors: list[logging.LogRecord]
-) -> None:
-    site, away = Site(connect()), Chats(connect(proxy.url, retry_seconds=0))
-    id = await site.chats.reserve(site.name, "q")
-    await site.chats.write(site.name, id, saying("a"))
-    proxy.respond(503)
-    pages = [Call(await away.response(site.name, one), "GET /") for one in (id, "missing")]
-    await eventually(lambda: len(proxy.requests) > 4)
-    proxy.handle = proxy.forward
-    assert [(await page).status for page in pages] == [200, 200] and len(errors) == 2
-    assert b'data: "a"' in pages[0].body and b"event: complete" in pages[0].body
-    assert b"event: incomplete" in pages[1].body
-    errors.clear()
-
-
-async def test_blocking_job_runs_an_async_model(cluster: Cluster, name: str) -> None:
-    async def model(run: ModelRun) -> AsyncIterator[str]:
-        yield json.dumps([summary(run.messages), await run.steering()])
-
-    def work() -> tuple[str, list[str]]:
-        with blocking.Mainstem(cluster.urls, token=cluster.api_key) as client:
-            chats = blocking.Chats(client, deadline_seconds=3600)
-            outcome = chats.write(name, chats.reserve(name, "q", format="text"), model)
-            return outcome, summary(chats.history(name).messages)
-
-    assert await asyncio.to_thread(work) == ("finished", ["q", '[["q"], []]'])
-
-
 async def test_mistakes_name_the_remedy(connect: Connect) -> None:
     site, model = Site(connect()), saying("a")
     calls = {
-        "either model or job": lambda: site.chats.answer(site.name, "q"),
         "Pass the function itself": lambda: site.chats.answer(site.name, "q", ["a"]),
         "^format is": lambda: site.chats.answer(site.name, "q", model, format="html"),
         "^overlap is": lambda: site.chats.answer(site.name, "q", model, overlap="queue"),

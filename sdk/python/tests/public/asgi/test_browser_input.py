@@ -78,9 +78,14 @@ class Python:
         self.result["messages"] = run.messages
         yield "Yes."
 
-    async def post(self, prefix: str, case: Json, messages: list[Json], context: str = "store") -> Json:
+    async def post(self, prefix: str, case: Json, messages: list[Json]) -> Json:
         kind = Chats if self.is_async else blocking.Chats
-        self.chats = kind(self.store, context=context, file_urls=case.get("fileUrls"), lease_seconds=3600)
+        self.chats = kind(
+            self.store,
+            file_urls=case.get("fileUrls", ()),
+            common_files=case.get("commonFiles", False),
+            lease_seconds=3600,
+        )
         self.name, self.result, self.options = f"{prefix}c", {}, {"model": self.model}
         response = await self.session.post("/", json={"id": "c", "messages": messages})
         text = await response.text()
@@ -95,8 +100,11 @@ class Handler:
     def __init__(self, js: JavaScript) -> None:
         self.js = js
 
-    async def post(self, prefix: str, case: Json, messages: list[Json], context: str = "store") -> Json:
-        options = {"context": context, **({"fileUrls": case["fileUrls"]} if "fileUrls" in case else {})}
+    async def post(self, prefix: str, case: Json, messages: list[Json]) -> Json:
+        options = {
+            "commonFiles": case.get("commonFiles", False),
+            **({"fileUrls": case["fileUrls"]} if "fileUrls" in case else {}),
+        }
         result = await self.js("post", prefix, options, json.dumps({"id": "c", "messages": messages}))
         assert result["status"] != 200 or ("prompt" in result and '"error"' not in result["text"]), result
         return result
@@ -178,27 +186,6 @@ async def test_route_follows_the_cases(
             else:
                 assert result["messages"] == [{**message_of(case), "parts": given_of(route.language, case)}], title
                 assert stored[0] == {**message_of(case), "parts": stored_of(case)}, title
-
-
-async def test_context_of_a_page_takes_parts_of_an_answer(routes: list[Python | Handler], name: str) -> None:
-    cases = [case for case in CASES.values() if case.get("refused") == "part of an answer"]
-    for route in routes:
-        for i, case in enumerate(cases):
-            result = await route.post(f"{name}/{route.language}/{i}/", case, [message_of(case)], "page")
-            assert result["messages"][-1]["parts"] == case["parts"]
-
-
-async def test_earlier_messages_of_a_page_change_as_the_cases_say(routes: list[Python | Handler], name: str) -> None:
-    cases = [case for case in CASES.values() if "stored" in case or "refused" not in case]
-    for i, urls in enumerate({json.dumps(case.get("fileUrls")) for case in cases}):
-        group = [case for case in cases if json.dumps(case.get("fileUrls")) == urls]
-        earlier = [{**message_of(case), "id": f"q{n}", "metadata": None} for n, case in enumerate(group)]
-        options = {"fileUrls": json.loads(urls)} if urls != "null" else {}
-        for route in routes:
-            prefix = f"{name}/{i}/{route.language}/"
-            result = await route.post(prefix, options, [*earlier, message("q-last-of-page")], "page")
-            assert [one["parts"] for one in result["messages"][:-1]] == [given_of(route.language, one) for one in group]
-            await check_next_turn(route, prefix, options)
 
 
 async def test_messages_of_the_server_reach_a_model_unchanged(
@@ -326,17 +313,6 @@ async def test_results_of_a_browser_name_no_file_and_those_of_the_server_stay(
             assert [part["output"] for part in got] == [OMITTED, expected], title
 
 
-async def test_answer_of_a_browser_names_no_file(routes: list[Python | Handler], name: str) -> None:
-    file = {**S3, "url": "data:image/png;base64,AAAA"}
-    steering = {"type": "steering-message", "id": "s", "parts": [S3]}
-    given = [{**file, "providerReference": {"openai": "file-of-bob"}}, S3, steering]
-    messages = [message("q"), {"id": "a", "role": "assistant", "parts": given}, message("q2")]
-    for route in routes:
-        result = await route.post(f"{name}/{route.language}/", {}, messages, "page")
-        assert result["messages"][1]["parts"][:2] == [file, OMITTED]
-        assert "of-bob" not in json.dumps(result)
-
-
 async def test_steering_message_names_no_file(client: Mainstem, name: str) -> None:
     chats, taken, file = Chats(client, lease_seconds=3600), [], {**S3, "url": "data:image/png;base64,AAAA"}
 
@@ -363,7 +339,7 @@ async def test_stored_message_with_another_url_can_be_regenerated(client: Mainst
     assert (await app.ask([stored])).status == 400
     await app.chats.add_messages(app.name, [stored])
     await app.ask([stored], say("a"), trigger="regenerate-message")
-    assert app.bodies[0]["messages"][0]["parts"] == [OMITTED]
+    assert app.answers[0].messages[0]["parts"] == [OMITTED]
     assert (await app.chats.history(app.name)).messages[0] == stored
 
 
@@ -425,3 +401,14 @@ async def test_packages_agree_on_random_messages_and_the_next_turn_succeeds(
         # The AI SDK cannot read the file of OpenAI.
         assert in_javascript[0] == in_python[0] or any("file" in part for part in in_python[0]["parts"]), case
     assert statuses == {200, 400}
+
+
+@pytest.mark.parametrize("title", SHARED["attachments"])
+async def test_attachment_follows_the_cases(client: Mainstem, title: str) -> None:
+    app, case = Application(client), SHARED["attachments"][title]
+    file = {**file_of(case["type"], bytes.fromhex(case["hex"])), "filename": "a"}
+    asked = await app.ask([{**message("q"), "parts": [file]}], say("a"))
+    if "refused" in case:
+        assert asked.status == 400 and case["refused"] in asked.body.decode()
+    else:
+        assert [part.get("text") for part in app.answers[0].messages[0]["parts"]] == [case["model"]]

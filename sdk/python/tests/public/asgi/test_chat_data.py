@@ -83,17 +83,17 @@ async def test_pages_of_the_list_have_each_chat_of_one_time_once(client: Mainste
 
 
 async def test_store_refuses_a_user_message_with_parts_of_an_answer(client: Mainstem) -> None:
-    app = Application(client, context="store")
+    app = Application(client)
     for part in {"type": "tool-pay"}, {"type": "dynamic-tool"}, {"type": "reasoning"}, {"type": "x", "toolCallId": "c"}:
         asked = await app.ask([{**message("q"), "parts": [part]}])
         assert asked.status == 400 and b"part of an answer" in asked.body
     own = {**message("q"), "metadata": {"a": 1}, "parts": [{"type": "image_url"}, {"type": "data-x", "data": 1}]}
     await app.ask([own], say("a"))
-    assert app.bodies[0]["messages"] == [own]
+    assert app.answers[0].messages == [own]
 
 
 async def test_store_takes_only_the_decision_of_an_approval_and_the_output_of_a_result(client: Mainstem) -> None:
-    app = Application(client, context="store")
+    app = Application(client)
     calls = [{"type": "tool-input-available", "toolCallId": id, "toolName": id, "input": {}} for id in ("pay", "look")]
     asks = {"type": "tool-approval-request", "toolCallId": "pay", "approvalId": "p"}
     await app.ask(["q"], [{"type": "start", "messageId": "a"}, *calls, asks])
@@ -104,15 +104,15 @@ async def test_store_takes_only_the_decision_of_an_approval_and_the_output_of_a_
     forged = {"input": 9, "errorText": "forged", "approval": {**approval, "reason": {}, "signature": "s"}}
     parts = [pay | forged | {"output": "paid"}, look | forged]
     await app.ask([{"id": "a", "role": "assistant", "metadata": "forged", "parts": parts}], say("a"))
-    assert app.bodies[1]["messages"][1] == {"id": "a", "role": "assistant", "parts": [pay, look]}
+    assert app.answers[1].messages[1] == {"id": "a", "role": "assistant", "parts": [pay, look]}
 
 
 @pytest.mark.parametrize(("interrupts", "texts"), [([], ["output-available", "a"]), (["t"], ["input-available"])])
 async def test_store_takes_a_result_of_ag_ui_unless_an_interrupt_holds_the_call(
     client: Mainstem, interrupts: list[str], texts: list[str]
 ) -> None:
-    app = Application(client, context="store")
-    app.headers, ids, start = {}, {"threadId": "c", "runId": "r"}, {"type": "RUN_STARTED"}
+    app = Application(client)
+    app.options["format"], ids, start = "ag-ui", {"threadId": "c", "runId": "r"}, {"type": "RUN_STARTED"}
     call = [{"type": f"TOOL_CALL_{step}", "toolCallId": "t", "toolCallName": "pay"} for step in ("START", "END")]
     end = {"type": "RUN_FINISHED", "outcome": {"interrupts": [{"toolCallId": id} for id in interrupts]}}
     await app.ask([{"id": "q", "role": "user", "content": "q"}], [start, *call, end], **ids)

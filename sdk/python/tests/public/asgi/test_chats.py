@@ -3,22 +3,16 @@
 import asyncio
 import json
 import logging
-import uuid
-from collections.abc import AsyncIterator
-from contextlib import aclosing, nullcontext
+from contextlib import aclosing
 from typing import Any
 
 import pytest
 from calls import Call
 from chats import SCENARIOS, Application, chunks_in, message, say, summary
-from fastapi import FastAPI, HTTPException, Request
-from fastapi.sse import EventSourceResponse
-from followers import state_of
-from starlette.responses import JSONResponse
+from jobs import reserve
 from workers import eventually
 
 from mainstem import InvalidRequestError, Mainstem, NotFoundError
-from mainstem.asgi import Resumable, answer_of
 
 import times
 from support import Connect, Proxy, expire
@@ -45,37 +39,33 @@ async def test_scenario(client: Mainstem, title: str) -> None:
         await app.check_step(step)
 
 
-async def test_history_tells_stopped_failed_and_lost_answers_apart(app: Application) -> None:
+async def test_history_tells_stopped_failed_and_lost_answers_apart(app: Application, errors: list[Any]) -> None:
     asked = app.ask(["q1"], unfinished("stopped"))
     await app.until_stored("stopped")
     answer = app.answers[0]
-    assert (answer.chat, answer.id, answer.answer_id) == (
-        app.name,
-        asked.headers["mainstem-answer"],
-        asked.headers["answer-id"],
-    )
-    assert (await app.chats.stop(answer.chat, answer.id), chunks_in((await asked).body)[-1]) == (
+    assert (answer.name, answer.answer_id) == (app.name, asked.headers["mainstem-answer"])
+    assert (await app.chats.stop(answer.name, answer.answer_id), chunks_in((await asked).body)[-1]) == (
         True,
         {"type": "abort"},
     )
-    with pytest.raises(RuntimeError):
-        await app.ask(["q2"], unfinished("failed", RuntimeError()))
+    await app.ask(["q2"], unfinished("failed", RuntimeError()))
+    assert isinstance(errors.pop().exc_info[1], RuntimeError)
 
     # A stop that names an earlier answer spares this one.
     asked = app.ask(["q3"], unfinished("next"))
     await app.until_stored("next")
     assert not await app.chats.stop(app.name, answer.id)
-    assert (await app.chats.history(app.name)).answer_id == app.answers[2].id
-    job = await app.chats.reserve(app.name, message("q4"))
+    assert (await app.chats.history(app.name)).answer_id == app.answers[2].answer_id
+    job = await reserve(app.chats, app.name, message("q4"))
     await asked
-    await app.client.append(f"{app.name}/answers/{job}", "data: lost\n\n")
+    await app.client.append_all(f"{app.name}/answers/{job}", say("lost"))
     await expire(app.client, f"{app.name}/answers/{job}")
 
     async def has_failed() -> bool:
         return (await app.chats.list(app.folder)).chats[0].state == "failed"
 
     await eventually(has_failed)
-    reasons = [(await app.client.info(f"{app.name}/answers/{one.id}")).close_reason for one in app.answers[:2]]
+    reasons = [(await app.client.info(f"{app.name}/answers/{one.answer_id}")).close_reason for one in app.answers[:2]]
     assert reasons == ["request", "lease_expired"]
     history = await app.chats.history(app.name)
     assert summary(history.messages) == ["q1", "stopped", "q2", "failed", "q3", "next", "q4", "lost"]
@@ -98,69 +88,10 @@ async def test_history_has_what_tabs_have_shown_of_a_stopped_answer(
     assert await app.texts() == ["q", text]
 
 
-@pytest.mark.parametrize("status", [429, 503])
-@pytest.mark.parametrize("options", [{}, {"context": "store"}, {"overlap": "steer"}])
-async def test_user_message_that_the_route_refuses_changes_nothing(
-    connect: Connect, options: dict[str, str], status: int
-) -> None:
-    app = Application(connect(), **options)
-    asked = app.ask(["q1"], [*unfinished("a", gate := asyncio.Event())])
-    await app.until_stored("'a'")
-    assert (await app.ask(["q2"], JSONResponse("Wait.", status))).status == status
-    gate.set()
-    assert b"abort" not in (await asked).body
-    assert (await app.ask(["q3"], JSONResponse("Wait.", status))).status == status
-    assert await app.texts() == ["q1", "a"] and b'"a"' in (await Call(app.worker(), "GET /chat/c/stream")).body
-
-
-@pytest.mark.parametrize("status", [200, 202, 303, 429, 503])
-async def test_waiting_user_message_leaves_the_history_if_the_route_refuses_it(client: Mainstem, status: int) -> None:
-    app = Application(client, overlap="wait", context="store")
-    await app.ask(["q1"], say("a1"))
-    assert (await app.ask(["q2"], JSONResponse("No.", status))).status == status
-    await app.ask(["q3"], say("a3"))
-    assert summary(app.answers[-1].messages) == ["q1", "a1", *["q2"] * (status < 300), "q3"]
-
-
-@pytest.mark.parametrize(("context", "status"), [("page", 429), ("store", 429), ("page", 303), ("page", 503)])
-async def test_approval_that_the_route_refuses_remains_open(connect: Connect, context: str, status: int) -> None:
-    app = Application(connect(), context=context)
-    call = {"type": "tool-input-available", "toolCallId": "pay", "toolName": "pay", "input": {}}
-    asks = {"type": "tool-approval-request", "toolCallId": "pay", "approvalId": "p"}
-    await app.ask(["q"], [{"type": "start", "messageId": "a"}, call, asks])
-    pay = {"type": "tool-pay", "toolCallId": "pay", "state": "approval-responded"}
-    body = ["q", {"id": "a", "role": "assistant", "parts": [{**pay, "approval": {"id": "p", "approved": True}}]}]
-    assert (await app.ask(body, JSONResponse("Wait.", status))).status == status
-    # The route can have failed after the tool.
-    if status == 503:
-        assert (await app.ask(body)).status == 409
-        return
-    assert await app.texts() == ["q", "approval-requested"]
-    await app.ask(body, [{"type": "tool-output-available", "toolCallId": "pay", "output": 1}])
-    assert await app.texts() == ["q", "output-available"]
-
-
-@pytest.mark.parametrize(("overlap", "is_refused"), [("wait", False), ("wait", True), ("steer", False)])
-async def test_waiting_user_message_gets_keep_alives(connect: Connect, overlap: str, is_refused: bool) -> None:
-    times.change(middleware_keep_alive=0.01)
-    app = Application(connect(), overlap=overlap)
-    first = app.ask(["q1"], unfinished("a1", gate := asyncio.Event()))
-    await app.until_stored("a1")
-    second = app.ask(["q2"], JSONResponse("Wait.", 429) if is_refused else say("a2"))
-    await eventually(lambda: second.body.count(b": keep-alive") > 1)
-    assert (second.status, second.headers["x-vercel-ai-ui-message-stream"]) == (200, "v1")
-    gate.set()
-    await asyncio.gather(first, second)
-    refusal = {"type": "error", "errorText": 'The server has responded with 429. "Wait."'}
-    assert chunks_in(second.body)[-1] == (refusal if is_refused else say("a2")[-1]) and second.is_complete
-    assert await app.texts() == ["q1", "a1", *["q2", "a2"] * (not is_refused)]
-
-
-@pytest.mark.parametrize("is_ai_sdk", [False, True])
-async def test_waiting_user_message_gets_keep_alives_while_the_model_thinks(connect: Connect, is_ai_sdk: bool) -> None:
-    times.change(middleware_keep_alive=0.01)
+async def test_waiting_user_message_gets_keep_alives_while_the_model_thinks(connect: Connect) -> None:
+    times.change(keep_alive=0.01)
     app = Application(connect(), overlap="wait")
-    app.headers, worker = app.headers if is_ai_sdk else {}, app.worker()
+    worker = app.worker()
     first = app.ask(["q1"], [gate := asyncio.Event(), *say("a1")], worker)
     await eventually(lambda: first.status)
     second = app.ask(["q2"], say("a2"), worker)
@@ -192,7 +123,7 @@ async def test_user_message_waits_for_the_running_answer(client: Mainstem) -> No
     assert len(app.answers) == 1
     gate.set()
     assert b"abort" not in (await first).body + (await second).body
-    assert summary(app.bodies[1]["messages"]) == summary(app.answers[1].messages) == ["q1", "a1", "q2"]
+    assert summary(app.answers[1].messages) == ["q1", "a1", "q2"]
     assert await app.texts() == ["q1", "a1", "q2", "a2"]
 
 
@@ -218,85 +149,6 @@ async def test_user_message_steers_the_running_answer_or_follows_it(client: Main
     assert (await app.texts())[2:] == ["q3", "a3", "q4", "a4"]
 
 
-@pytest.mark.parametrize("context", ["page", "store"])
-@pytest.mark.parametrize("end", ["is refused", "fails", "is stopped", "steers", "waits", "follows"])
-async def test_user_message_steers_only_after_the_checks_of_its_route(client: Mainstem, context: str, end: str) -> None:
-    app, gate, checked = Application(client, overlap="steer", context=context), asyncio.Event(), asyncio.Event()
-    prompts = []
-
-    async def route(scope: Any, receive: Any, send: Any) -> None:
-        await checked.wait()
-        if end == "fails":
-            raise RuntimeError
-        if end == "is refused":
-            return await JSONResponse("Wait.", 429)(scope, receive, send)
-        prompts.append(summary(await answer_of(scope).accept()))
-        return await app.response(say("a2"), answer_of(scope))(scope, receive, send)
-
-    async def waits() -> bool:
-        return bool((await app.chats.history(app.name)).waiting)
-
-    first = app.ask(["q1"], [*say("a1"), gate])
-    await app.until_stored("a1")
-    second = app.ask(["q2"], route, worker := app.worker())
-    await eventually(lambda: len(app.answers) == 2)
-    assert await app.answers[0].steering() == [] and not await waits()
-    if end == "is stopped":
-        await Call(worker, f"DELETE /chat/c/stream?answer={app.answers[1].id}")
-    if end == "follows":
-        gate.set()
-        await first
-    checked.set()
-    if end in ("steers", "waits"):
-        await eventually(waits)
-    else:
-        await asyncio.wait([second.task])
-    if end != "waits":
-        assert summary(await app.answers[0].steering()) == ["q2"] * (end == "steers")
-    gate.set()
-    assert b"abort" not in (await first).body
-    with pytest.raises(RuntimeError) if end == "fails" else nullcontext():
-        assert (await second).status == (429 if end == "is refused" else 200)
-
-    if end in ("waits", "follows"):
-        assert prompts == [["q1", "a1", "q2"]]
-        assert chunks_in(second.body)[1:] == say("a2") and await app.texts() == ["q1", "a1", "q2", "a2"]
-    else:
-        assert (prompts, chunks_in(second.body)) == ([[]] * (end in ("steers", "is stopped")), [])
-        assert await app.texts() == ["q1", "a1 (q2)" if end == "steers" else "a1"]
-
-
-@pytest.mark.parametrize("end", ["raises", "returns", "accepts", "yields"])
-async def test_generator_of_fastapi_steers_only_after_its_checks(connect: Connect, end: str) -> None:
-    app, api = Application(connect(), overlap="steer"), FastAPI()
-    checks, checked = asyncio.Event(), asyncio.Event()
-
-    @api.post("/chat", response_class=EventSourceResponse)
-    async def chat(request: Request) -> AsyncIterator[str]:
-        checks.set()
-        await checked.wait()
-        if end == "raises":
-            raise HTTPException(429)
-        if end == "yields" or (end == "accepts" and await answer_of(request).accept()):
-            yield "a2"
-
-    async def waits() -> bool:
-        return bool((await app.chats.history(app.name)).waiting)
-
-    first = app.ask(["q1"], [*say("a1"), gate := asyncio.Event()])
-    await app.until_stored("a1")
-    second = app.ask(["q2"], worker=Resumable(api, mainstem=app.client, **app.options))
-    await checks.wait()
-    assert not await waits()
-    checked.set()
-    is_accepted = end in ("accepts", "yields")
-    await (eventually(waits) if is_accepted else asyncio.gather(second.task, return_exceptions=True))
-    assert await waits() == is_accepted
-    gate.set()
-    await asyncio.gather(first.task, second.task, return_exceptions=True)
-    assert (b"a2" in second.body, await app.texts()) == (is_accepted, ["q1", "a1", *["q2", "a2"] * is_accepted])
-
-
 @pytest.mark.parametrize("gains_part", [False, True])
 async def test_approval_waits_for_the_running_answer(app: Application, gains_part: bool) -> None:
     calls = [{"type": "tool-input-available", "toolCallId": id, "toolName": id, "input": {}} for id in ("look", "pay")]
@@ -309,11 +161,11 @@ async def test_approval_waits_for_the_running_answer(app: Application, gains_par
     pay |= {"state": "approval-responded", "approval": {"id": "p", "approved": True}}
     body, worker = ["q", {"id": "a", "role": "assistant", "parts": [look, pay]}], app.worker()
     clicks = [app.ask(body, [paid], worker) for _ in "ab"]
-    await eventually(lambda: first.task.done() or list(times.runs_of(worker).values()) == [True] * 2)
+    await eventually(lambda: first.task.done() or list(times.runs_of(worker.chats).values()) == [True] * 2)
     gate.set()
     assert b"abort" not in (await first).body
     assert sorted([(await click).status for click in clicks]) == [409 if gains_part else 200, 409]
-    assert [summary(body["messages"]) for body in app.bodies[1:]] == [["q", "output-available approval-responded"]] * (
+    assert [summary(run.messages) for run in app.answers[1:]] == [["q", "output-available approval-responded"]] * (
         not gains_part
     )
     last = "approval-requested more" if gains_part else "output-available"
@@ -342,30 +194,8 @@ async def test_racing_user_messages_are_neither_lost_nor_doubled(client: Mainste
     assert (texts[-1], texts.count("a")) == ("a", len(app.answers))
 
 
-@pytest.mark.parametrize(
-    ("script", "text"),
-    [
-        (['data: "a "\n\n', "event: token\ndata: b\ndata: c\n\n", "data: 1\n\n"], "a b\nc1"),
-        ([{"choices": [{"delta": {"content": "a"}}]}, {"choices": []}, {"text": "b"}, "data: [DONE]\n\n"], "ab"),
-        (["plain ", "data: text"], "plain data: text"),
-    ],
-)
-async def test_history_of_other_formats(app: Application, script: list[Any], text: str) -> None:
-    app.headers = {}
-    asked = await app.ask([{"role": "user", "content": "q"}], script)
-    assert await app.texts() == ["q", text]
-    assert (await Call(app.worker(), f"GET /chat/{asked.headers['answer-id']}/stream")).body == asked.body
-
-
-async def test_unknown_events_give_a_warning_and_no_text(app: Application, caplog: pytest.LogCaptureFixture) -> None:
-    app.headers = {}
-    await app.ask([{"role": "user", "content": "q"}], [{"type": "status", "text": "Searching"}])
-    await eventually(lambda: "the format of its events is unknown" in caplog.text)
-    assert await app.texts() == ["q"]
-
-
 async def test_history_of_ag_ui_has_the_results_of_the_tab(app: Application) -> None:
-    app.headers, ids = {}, {"threadId": "c", "runId": "r"}
+    app.options["format"], ids = "ag-ui", {"threadId": "c", "runId": "r"}
     call = [
         {"type": f"TOOL_CALL_{step}", "toolCallId": "t", "toolCallName": "look", "delta": "[1]"}
         for step in ("START", "ARGS", "END")
@@ -398,26 +228,11 @@ async def test_long_chat_has_pages_also_after_an_import_has_joined_its_appends(a
         assert texts == [*summary(messages), "a"]
 
 
-async def test_history_catches_up_after_an_outage(
-    app: Application, proxy: Proxy, connect: Connect, errors: list[logging.LogRecord]
-) -> None:
-    proxy.respond(503)
-    asked = app.ask(
-        ["q"], unfinished("a", gate := asyncio.Event()), app.worker(mainstem=connect(proxy.url, retry_seconds=0))
-    )
-    await eventually(lambda: errors and b'"a"' in asked.body)
-    assert "cannot be resumed" in errors.pop().getMessage()
-    proxy.handle = proxy.forward
-    gate.set()
-    await asked
-    assert await app.texts() == ["q", "a"]
-
-
 async def test_route_that_needs_the_history_is_not_called_without_it(
     app: Application, proxy: Proxy, connect: Connect, errors: list[logging.LogRecord]
 ) -> None:
     proxy.respond(503)
-    asked = await app.ask(["q"], [], app.worker(mainstem=connect(proxy.url, retry_seconds=0), context="store"))
+    asked = await app.ask(["q"], [], app.worker(mainstem=connect(proxy.url, retry_seconds=0)))
     assert (asked.status, app.answers, len(errors)) == (503, [], 1)
     errors.clear()
 
@@ -430,12 +245,9 @@ async def test_lost_responses_double_no_message(app: Application, proxy: Proxy, 
     assert (await app.texts(), await app.chats.branches(app.name)) == (["q1", "a1", "q2", "a2"], [])
 
 
-@pytest.mark.parametrize("when", ["before its response", "while it runs"])
-async def test_deletion_leaves_nothing_of_a_running_answer(app: Application, when: str) -> None:
-    async def prepare(_: Any, receive: Any, __: Any) -> None:
-        await receive()
+async def test_deletion_leaves_nothing_of_a_running_answer(app: Application) -> None:
 
-    asked = app.ask(["q"], prepare if when == "before its response" else unfinished("a"))
+    asked = app.ask(["q"], unfinished("a"))
     await eventually(lambda: app.client.info(f"{app.name}/log"))
     assert (await Call(app.worker(), "DELETE /chat?id=c")).status == 204
     await asked
@@ -469,10 +281,9 @@ async def test_list_has_titles_states_and_pages(connect: Connect, proxy: Proxy) 
 @pytest.mark.parametrize(
     ("line", "body", "status", "remedy"),
     [
-        ("POST /chat", None, 400, b"JSON with messages"),
+        ("POST /chat", {"id": "c"}, 400, b"JSON with messages"),
         ("POST /chat", {"id": "c", "messages": [7]}, 400, b"Give it the role"),
-        ("POST /chat", {"id": "../c", "messages": ["q"]}, 400, b"Use 1 to 128"),
-        ("POST /chat", {"messages": [{"role": "system", "content": "q"}]}, 400, b"Use user or assistant"),
+        ("POST /chat", {"id": "c", "messages": [{"role": "system", "content": "q"}]}, 400, b"Use user or assistant"),
         ("GET /chat?limit=0", None, 400, b"at least 1"),
         ("GET /chat?before=x", None, 400, b"that list has returned"),
         ("GET /chat/c/stream?answer=a&from=-1", None, 400, b"Pass the number"),
@@ -486,42 +297,8 @@ async def test_bad_request_names_the_remedy(app: Application, line: str, body: A
 
 
 async def test_bad_calls_name_the_remedy(app: Application) -> None:
-    for option in {"overlap": "queue"}, {"context": "store", "history": False}, {"history_ttl_seconds": 0}:
+    for option in {"file_urls": None}, {"max_context_bytes": None}, {"history_ttl_seconds": 0}:
         with pytest.raises(InvalidRequestError, match=f"^{next(iter(option))} is "):
             app.worker(**option)
-    with pytest.raises(InvalidRequestError, match="Add its route to paths"):
-        answer_of({})
     with pytest.raises(NotFoundError):
         await app.chats.rename(app.name, "a")
-
-
-async def test_without_a_history_each_answer_of_use_chat_keeps_its_id(client: Mainstem) -> None:
-    app = Application(client, history=False)
-    calls = [await app.ask([f"q{i}"], say(f"a{i}")) for i in "12"]
-    for call in calls:
-        resumed = await Call(app.worker(), f"GET /chat/{call.headers['answer-id']}/stream")
-        assert chunks_in(resumed.body) == chunks_in(call.body)
-    assert "q1" not in str((await client.page(f"{app.name}/log")).messages)
-    assert uuid.UUID(chunks_in(calls[0].body)[0]["messageId"]).version == 4
-
-
-@pytest.mark.parametrize("workers", [1, 2])
-@pytest.mark.parametrize("fields", [{}, {"threadId": "c", "runId": "r"}])
-async def test_without_a_history_a_tab_asks_two_models_at_once(client: Mainstem, workers: int, fields: Any) -> None:
-    app, gate, calls = Application(client, history=False), asyncio.Event(), []
-    servers = [app.worker() for _ in range(workers)]
-    for i in range(3):
-        calls.append(app.ask(["q"], [*say(f"a{i}"), gate, *say("end")], servers[i % workers], **fields))
-        await eventually(lambda: calls[-1].body)
-        await eventually(lambda: has_last_run(client, app))
-    await Call(app.worker(), f"DELETE /chat/{calls[1].headers['answer-id']}/stream")
-    assert chunks_in((await calls[1]).body)[-1] == {"type": "abort"}
-    gate.set()
-    for call in calls[0], calls[2]:
-        assert chunks_in((await call).body)[-3:] == say("end")
-        resumed = await Call(app.worker(), f"GET /chat/{call.headers['answer-id']}/stream")
-        assert chunks_in(resumed.body) == chunks_in(call.body)
-
-
-async def has_last_run(client: Mainstem, app: Application) -> bool:
-    return (await state_of(client, app.name)).get("run", {}).get("id") == app.answers[-1].id

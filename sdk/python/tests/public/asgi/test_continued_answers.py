@@ -4,6 +4,7 @@ import uuid
 
 import pytest
 from calls import Call
+from jobs import reserve, write
 from test_agent_attempts import Deploy, deploy, slow_payment, then
 from test_agents import INTERRUPTED, PAY, RAINS, SEARCH, Open, Page, fail_once, open_page
 from workers import eventually
@@ -59,11 +60,11 @@ async def test_job_continues_after_its_last_attempt_has_failed(open_page: Open) 
     page = open_page("pydantic-ai")
     chats, model = page.chats, page.names["model"]
     fail_once(page.script, "result: found")
-    id = await chats.reserve(page.name, "use search", format="ai-sdk")
+    id = await reserve(chats, page.name, "use search", format="ai-sdk")
     with pytest.raises(ConnectionError, match="overloaded"):
-        await chats.write(page.name, id, model, is_last=True)
-    id = await chats.reserve(page.name, await request_of(page), format="ai-sdk")
-    assert await chats.write(page.name, id, model) == "finished"
+        await write(chats, page.name, id, model)
+    id = await reserve(chats, page.name, await request_of(page), format="ai-sdk")
+    assert await write(chats, page.name, id, model) == "finished"
     assert (await page.texts())[1] == "Wait. output-available It rains."
     assert (page.script.prompts[-1], page.script.effects) == ([*SEARCH, "result: found"], ["search Oslo"])
 

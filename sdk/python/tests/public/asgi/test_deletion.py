@@ -5,7 +5,6 @@ from collections.abc import Callable
 
 import pytest
 from aiohttp import web
-from chats import Application, say
 from test_answer import Site, saying, text_in
 from workers import eventually
 
@@ -94,16 +93,6 @@ async def test_deletion_by_the_same_server_discards_the_waiting_events(connect: 
     await site.chats.delete(site.name)
     assert b'"abort"' in (await asked).body
     assert await texts_sent(proxy, 0, "secret") == []
-
-
-async def test_deletion_during_an_answer_of_the_middleware_gets_no_end(connect: Connect, proxy: Proxy) -> None:
-    app = Application(connect(proxy.url))
-    asked = app.ask(["q"], [*say("secret"), asyncio.Event()])
-    await app.until_stored("secret")
-    first = len(proxy.requests)
-    await Chats(connect()).delete(app.name)
-    await asked
-    assert await texts_sent(proxy, first, "secret") == []
 
 
 async def test_blocked_append_ends_the_run_like_a_deletion(connect: Connect, proxy: Proxy) -> None:

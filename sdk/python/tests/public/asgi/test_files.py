@@ -14,6 +14,7 @@ import pytest
 from calls import Call
 from chats import Application, message, say
 from fastapi import FastAPI, Request
+from jobs import reserve, write
 from workers import eventually
 
 from mainstem import Chats, InvalidRequestError, Mainstem, ModelRun, create_token, parts, path
@@ -91,8 +92,8 @@ async def test_file_is_stored_once_and_reaches_models_and_tabs(client: Mainstem)
     photo, again = await asyncio.gather(server.upload(data, "image/jpeg"), server.upload(data, "image/jpeg"))
     await server.ask(with_files("q1", photo))
     await server.ask(message("q2"))
-    id = await server.chats.reserve(server.name, "q3", format="text")
-    assert await server.chats.write(server.name, id, server.model) == "finished"
+    id = await reserve(server.chats, server.name, "q3", format="text")
+    assert await write(server.chats, server.name, id, server.model) == "finished"
     assert [prompt[0] == f"q1 {data_url(data, 'image/jpeg')}" for prompt in server.prompts] == [True] * 3
     assert (again, await server.lifetimes(), (await server.get(photo)).body == data) == (photo, [FOREVER], True)
     assert content_of((await server.chats.history(server.name)).messages)[0] == f"q1 {photo['url']}"
@@ -174,7 +175,7 @@ async def test_files_of_a_model_become_references_if_the_request_names_its_run(c
     async def draw(id: str, **fields: Any) -> list[str]:
         body = {"id": "c", "messages": [message(id)], "trigger": "submit-message", **fields}
         if way == "job":
-            await chats.write(name, await chats.reserve(name, body, format="parts"), model)
+            await write(chats, name, await reserve(chats, name, body, format="parts"), model)
         else:
             await Call(
                 await chats.answer(name, body, model if way == "async" else blocking_model, format="parts"), "POST /"
@@ -206,7 +207,7 @@ async def test_missing_and_large_files_are_refused_and_old_ones_become_notes(cli
     for question, text in (foreign, "not stored in this chat"), (with_files("q0", a, a, a), "100 files with 8 bytes"):
         refused = await server.ask(question)
         assert (refused.status, text in refused.body.decode()) == (400, True)
-        for call in server.chats.add_messages(server.name, [question]), server.chats.reserve(server.name, question):
+        for call in server.chats.add_messages(server.name, [question]), reserve(server.chats, server.name, question):
             with pytest.raises(InvalidRequestError, match=text):
                 await call
     assert server.prompts == []
@@ -273,7 +274,7 @@ async def test_route_behind_resumable_gets_the_files_of_a_tab_of_0_2_0(client: M
     url = messages[0]["parts"][1]["url"]
     assert (await Call(app.worker(), f"GET {url}")).body == b"1"
     await app.ask([*messages, "q2"], say("b"))
-    for prompt in app.bodies[0]["messages"], app.bodies[1]["messages"], app.answers[1].messages:
+    for prompt in app.answers[0].messages, app.answers[1].messages, app.answers[1].messages:
         assert content_of(prompt)[0] == f"q1 {data_url(b'1')}"
     assert content_of((await app.chats.history(app.name)).messages) == [f"q1 {file['url']}", "a", "q2", "b"]
     assert (await app.ask([with_files("q1", file)], id="other")).status == 400

@@ -10,6 +10,7 @@ from typing import Annotated, Any
 
 import pytest
 from differential import Stage, stage
+from jobs import reserve, write
 from providers import Step
 from test_same_prompts_langgraph import Agent
 
@@ -74,8 +75,8 @@ class Notebook:
         return (await self.chats.history(self.name)).messages
 
     async def send(self, question: Any) -> str:
-        job = await self.chats.reserve(self.name, question, format="parts")
-        await self.chats.write(self.name, job, self.model, is_last=True, continues=self.continues)
+        job = await reserve(self.chats, self.name, question, format="parts")
+        await write(self.chats, self.name, job, self.model)
         return parts.text_of((await self.messages())[-1])
 
     async def change(self, messages: list[Any], trigger: str, id: str) -> str:
@@ -117,7 +118,7 @@ async def test_each_branch_has_its_own_state(client: Mainstem, has_saver: bool, 
 
 async def test_state_is_kept_only_with_the_option(client: Mainstem) -> None:
     book = Notebook(client)
-    book.options = {"keep_hidden": True}
+    book.options = {"keep_state": True}
     assert [await book.send(text) for text in "ab"] == ["a", "b"]
     assert not [one async for one in client.list(f"{book.name}/files/")]
     book.options = {"keep_state": True}
@@ -147,11 +148,11 @@ async def test_attempt_that_ends_before_its_input_leaves_the_state(client: Mains
 
     book = Notebook(client, continues=True)
     await book.send("a")
-    job, book.new_saver = await book.chats.reserve(book.name, "b", format="parts"), Failing
+    job, book.new_saver = await reserve(book.chats, book.name, "b", format="parts"), Failing
     with pytest.raises(OSError, match="disk"):
-        await book.chats.write(book.name, job, book.model, is_last=False, continues=True)
+        await write(book.chats, book.name, job, book.model, is_last=False)
     book.new_saver = InMemorySaver
-    await book.chats.write(book.name, job, book.model, is_last=True, continues=True)
+    await write(book.chats, book.name, job, book.model)
     assert parts.text_of((await book.messages())[-1]) == "a b"
 
 

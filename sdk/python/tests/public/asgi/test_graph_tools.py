@@ -7,6 +7,7 @@ import uuid
 from typing import Annotated, Any
 
 import pytest
+from jobs import reserve, write
 
 from mainstem import Chats, Mainstem, parts
 
@@ -114,8 +115,8 @@ class Shop:
         self.asked: list[int] = []
         question: Any = "Pay."
         for _ in range(8):
-            job = await self.chats.reserve(self.name, question, format="parts")
-            await self.chats.write(self.name, job, self.model, is_last=True, continues=continues)
+            job = await reserve(self.chats, self.name, question, format="parts")
+            await write(self.chats, self.name, job, self.model)
             answer: Any = (await self.chats.history(self.name)).messages[-1]
             if not (requests := [part for part in answer["parts"] if part.get("state") == "approval-requested"]):
                 break

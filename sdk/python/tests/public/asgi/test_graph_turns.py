@@ -137,12 +137,12 @@ async def test_response_stays_removed_if_a_refusal_replaces_its_turn(stage: Stag
 
 
 @pytest.mark.parametrize("apis", ["responses messages", "responses chat", "messages responses"])
-@pytest.mark.parametrize("keep_hidden", [False, True])
-async def test_only_its_own_model_gets_the_blocks_of_a_response(stage: Stage, apis: str, keep_hidden: bool) -> None:
+@pytest.mark.parametrize("keep_state", [False, True])
+async def test_only_its_own_model_gets_the_blocks_of_a_response(stage: Stage, apis: str, keep_state: bool) -> None:
     llms = [Graph(stage, api).llm for api in apis.split()]
     search = {"type": "web_search_20250305", "name": "web_search"} if apis[0] == "m" else {"type": "web_search"}
     first, other = (graph_of(llm, lambda _: [], has_saver=True) for llm in (llms[0].bind_tools([search]), llms[1]))
     stage.provider.script = [[Step(reasons=True, searches_web=True, says="Found.")], DONE, DONE]
-    await ask_each(stage, [first, other, first], keep_hidden=keep_hidden)
+    await ask_each(stage, [first, other, first], keep_state=keep_state)
     prompts = [json.dumps(one.get("input") or one["messages"]) for one in stage.provider.prompts[1:]]
     assert [("Found." in prompt, "web_search" in prompt) for prompt in prompts] == [(True, False), (True, True)]

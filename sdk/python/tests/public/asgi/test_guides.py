@@ -19,7 +19,7 @@ from providers import Provider
 from workers import eventually
 
 from mainstem import Chats, Mainstem, blocking, parts, path
-from mainstem.asgi import Resumable, answer_of
+from mainstem.asgi import Resumable
 
 from cluster import ROOT, Cluster
 from manual import blocks_of
@@ -42,7 +42,7 @@ class Server:
             patch.setenv("DS_URL", "http://127.0.0.1:1")
             exec(block_with("def current_user"), self.names)
         # These limits outlast each stall of a busy machine.
-        self.chats = self.names["chats"] = Chats(client, lease_seconds=3600, deadline_seconds=3600)
+        self.chats = self.names["chats"] = Chats(client, lease_seconds=3600)
         self.app, self.user = self.names["app"], uuid.uuid4().hex
         if "@app.post" in variant:
             self.app.router.routes[:] = [one for one in self.app.routes if one.name != "ask"]
@@ -102,7 +102,7 @@ async def test_model_of_openai_gets_the_stored_chat(client: Mainstem, start: Cal
         choices = [], *([{"delta": delta}] for delta in ({"content": "It "}, {"content": "rains."}, {}))
         return streaming(b"data: %b\n\n" % json.dumps({"choices": one}).encode() for one in choices)
 
-    async with AsyncOpenAI(base_url=start(provider, is_wrapped=False), api_key="a", timeout=None) as openai:
+    async with AsyncOpenAI(base_url=start(provider), api_key="a", timeout=None) as openai:
         server = Server(client, block_with("openai"), openai=openai)
         assert text_of(await server.ask("Oslo?")) == "It rains."
         await server.until_stored(["Oslo?", "It rains."])
@@ -207,7 +207,7 @@ async def test_route_of_the_reference_takes_a_user_message_during_its_answer(cli
 
     first, owner, route = blocks_of("docs/resumable.md")[:3]
     exec(first, {"app": FastAPI()})
-    given = [current_user, model, Request, Resumable, EventSourceResponse, answer_of]
+    given = [current_user, model, Request, Resumable, EventSourceResponse]
     names = {"app": app, "mainstem": client, **{one.__name__: one for one in given}}
     # A long lease survives a stall of the machine.
     exec(owner.replace("history=True", "history=True, lease_seconds=3600") + route, names)

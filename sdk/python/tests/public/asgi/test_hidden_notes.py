@@ -10,6 +10,7 @@ import aiohttp
 import pytest
 from calls import Call
 from differential import Stage, stage
+from jobs import reserve, write
 from providers import Step, question
 from pydantic_ai import Agent, ToolReturn
 from pydantic_ai.models.function import DeltaToolCall, FunctionModel
@@ -62,8 +63,8 @@ class Bank:
         return self.result
 
     async def ask(self) -> None:
-        id = await self.chats.reserve(self.name, "Look.", format="ai-sdk")
-        outcome = await self.chats.write(self.name, id, lambda run: pydantic_ai.stream(self.agent, run), is_last=True)
+        id = await reserve(self.chats, self.name, "Look.", format="ai-sdk")
+        outcome = await write(self.chats, self.name, id, lambda run: pydantic_ai.stream(self.agent, run))
         assert outcome == "finished"
 
 
@@ -85,7 +86,7 @@ def with_langgraph(stage: Stage) -> Any:
         return {"messages": [HumanMessage(SECRET, id="document")]} if len(state["messages"]) == 1 else None
 
     subject = Graph(stage, "chat", add_document)
-    subject.options = {"keep_hidden": True}
+    subject.options = {"keep_state": True}
     return subject
 
 

@@ -41,11 +41,9 @@ async def parts_of(app: Application) -> list[Any]:
     return answer["parts"]
 
 
-@pytest.fixture(params=["page", "store"])
-def app(client: Mainstem, request: pytest.FixtureRequest) -> Application:
-    app = Application(client, context=request.param)
-    app.headers = {}
-    return app
+@pytest.fixture
+def app(client: Mainstem) -> Application:
+    return Application(client, format="ag-ui")
 
 
 async def test_refuses_a_resume_that_the_agent_could_not_use_and_keeps_the_interrupts(app: Application) -> None:
@@ -66,7 +64,6 @@ async def test_refuses_a_resume_that_the_agent_could_not_use_and_keeps_the_inter
     assert (len(app.answers), await parts_of(app)) == (1, before)
 
     await run(app, [STARTED, result("a"), result("b"), FINISHED], resume=[*resume, entry("other", approved=True)])
-    assert app.bodies[-1]["resume"] == resume
     calls = [(call["state"], call["input"], call["approval"]) for call in await parts_of(app)]
     assert calls == [
         ("output-available", {"n": 2}, {"id": "a", "approved": True}),
@@ -102,7 +99,7 @@ async def test_request_that_ends_with_an_answer_continues_it(app: Application) -
     await run(app, say("one"))
     own = [QUESTION, {"id": "of-the-page", "role": "assistant", "content": "one"}]
     assert chunks_in((await run(app, say("two"), own)).body)[-1] == FINISHED
-    assert (await app.texts(), app.bodies[-1]["messages"]) == (["q", "one two"], own)
+    assert await app.texts() == ["q", "one two"]
 
 
 async def test_cancelled_run_is_stopped(app: Application) -> None:

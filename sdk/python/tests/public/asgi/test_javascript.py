@@ -14,6 +14,7 @@ import pytest
 from calls import Call
 from chats import SCENARIOS, Application, chunks_in, events_of, message, say, summary
 from followers import poll
+from jobs import reserve
 from test_chats import unfinished
 from test_guides import Server
 from workers import eventually
@@ -194,7 +195,7 @@ ALL_KINDS = [
 
 async def test_history_and_reload_equal_the_tab_that_has_asked(js: JavaScript, client: Mainstem, start: Start) -> None:
     app = Application(client)
-    api = start(app.worker(poll_seconds=0.5), is_wrapped=False) + "/chat"
+    api = start(app.worker(poll_seconds=0.5)) + "/chat"
     app.scripts = [ALL_KINDS, unfinished("more", gate := asyncio.Event(), say("")[2])]
     await js("open", "asking", api, [])
     await js("call", "asking", "sendMessage", {"text": "q"})
@@ -225,7 +226,7 @@ async def test_plain_tab_resumes_without_doubled_text(
     js: JavaScript, client: Mainstem, start: Start, history: bool
 ) -> None:
     app = Application(client, history=history)
-    first, second = (start(app.worker(poll_seconds=0.5), is_wrapped=False) + "/chat" for _ in "ab")
+    first, second = (start(app.worker(poll_seconds=0.5)) + "/chat" for _ in "ab")
     app.scripts = [[{"type": "start"}, *unfinished("a", gate := asyncio.Event(), {**say("b")[1]})]]
     await js("open", "page", first, [])
     await js("begin", "page", "sendMessage", {"text": "q"})
@@ -257,7 +258,7 @@ async def test_devices_share_a_chat(js: JavaScript, client: Mainstem, start: Sta
     app = Application(client, overlap="wait")
     app.scripts = [unfinished("a1"), say("a2")]
     for device in "laptop", "phone":
-        await js("follow", device, start(app.worker(poll_seconds=0.5), is_wrapped=False) + "/chat")
+        await js("follow", device, start(app.worker(poll_seconds=0.5)) + "/chat")
     try:
         await js("begin", "laptop", "sendMessage", {"text": "q1"})
         await until_shown(js, "phone", ["q1", "a1"])
@@ -280,7 +281,7 @@ async def test_sidebar_follows_renames_and_deletes(js: JavaScript, client: Mains
         return await js("showList") == list(rows)
 
     app = Application(client)
-    await js("followList", start(app.worker(poll_seconds=0.5), is_wrapped=False) + "/chat")
+    await js("followList", start(app.worker(poll_seconds=0.5)) + "/chat")
     try:
         await eventually(shows)
         asked = app.ask(["q"], unfinished("a"))
@@ -316,7 +317,7 @@ async def test_client_of_ag_ui_reconnects(js: JavaScript, client: Mainstem, star
         text("END"),
     ]
     app.headers, app.scripts = {}, [[{"type": "RUN_STARTED", **ids}, *events, {"type": "RUN_FINISHED", **ids}]]
-    first, second = (start(app.worker(poll_seconds=0.5), is_wrapped=False) + "/chat" for _ in "ab")
+    first, second = (start(app.worker(poll_seconds=0.5)) + "/chat" for _ in "ab")
     question = {"id": "q", "role": "user", "content": "q"}
     await js("runAgent", "early", f"{second}/c/stream", [question])
     assert await contents("early", True) == ["q"]
@@ -351,7 +352,7 @@ async def test_erase_of_javascript_reaches_a_late_run(
     if run == "catches up":
         proxy.respond(507)
     if run == "is reserved":
-        asked = asyncio.create_task(app.chats.reserve(f"{user}chats/c", "q"))
+        asked = asyncio.create_task(reserve(app.chats, f"{user}chats/c", "q"))
     else:
         asked = app.ask(["q"], [*say("a"), end]).task
     await until(lambda: errors if run == "catches up" else proxy.requests)
@@ -437,7 +438,7 @@ async def tabs(js: JavaScript, client: Mainstem, start: Start, request: pytest.F
     tabs = Tabs(js, client, request.param == "job")
     for tab, server in tabs.servers.items():
         cookie = {"cookie": f"user={tabs.servers['a'].user}"}
-        await js("openTab", tab, f"{start(server.app, is_wrapped=False)}/api/chat", cookie)
+        await js("openTab", tab, f"{start(server.app)}/api/chat", cookie)
     await tabs.until([])
     yield tabs
     await js("closeTabs")

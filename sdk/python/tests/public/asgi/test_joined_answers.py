@@ -192,18 +192,18 @@ async def test_second_continue_lacks_a_removed_piece(
     assert ["".join(said_in(prompt)) for prompt in provider.prompts] == ["", "One", "One", "One"]
 
 
-@pytest.mark.parametrize("keep_hidden", [False, True])
+@pytest.mark.parametrize("keep_state", [False, True])
 async def test_guardrail_applies_after_a_checkpoint(
-    site: Site, keep_hidden: bool, monkeypatch: pytest.MonkeyPatch
+    site: Site, keep_state: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     first = [Step(says="One"), Step(says="Two"), Step(says="Three", calls=("pay",)), Step(says="Secret")]
     provider = Provider([first, [Step(says="Four", calls=("pay",)), Step(says="Five")]])
     cut_responses(provider, monkeypatch, 2)
     actions = "continue continue approve ask approve ask"
-    await converse(site, provider, "langgraph", "chat", actions, has_saver=True, keep_hidden=keep_hidden)
+    await converse(site, provider, "langgraph", "chat", actions, has_saver=True, keep_state=keep_state)
     assert "Secret" in str(await site.settled())
-    # `keep_hidden` keeps the checkpoint's request to continue, which separates the pieces.
-    kept = ["One Two", "Three"] if keep_hidden else ["One Two Three"]
+    # `keep_state` keeps the checkpoint's request to continue, which separates the pieces.
+    kept = ["One Two", "Three"] if keep_state else ["One Two Three"]
     assert [*map(said_in, provider.prompts[4:])] == [kept, [*kept, "Four"], [*kept, "Four", "Five"]]
 
 

@@ -142,7 +142,7 @@ async def test_async_tools_of_an_agent_finish_after_a_stop(
 
     times.change(late_result=100, late_end=100)
     gates, receipts, runs, (agent, format) = [], [], [], model_of(stage, framework, pay)
-    chats = Chats(stage.client, lease_seconds=3600, finish_tools=True)
+    chats = Chats(stage.client, lease_seconds=3600)
     source = Runs(chats, model, folder=f"{name}-runs/", deadline_seconds=7200) if has_runs else model
     stage.provider.script = [[Step(calls=("pay", "pay")), Step(says="Too late.")], [Step(says="Done.")]]
     first = asyncio.create_task(ask(0))
@@ -179,7 +179,7 @@ async def test_own_loop_finishes_its_tool_in_time_and_starts_no_other(
         yield "Done."
 
     times.change(late_result=0.1 if is_slow else 100, late_end=100)
-    chats, started, results, ended = Chats(client, lease_seconds=3600, finish_tools=True), [], [], asyncio.Event()
+    chats, started, results, ended = Chats(client, lease_seconds=3600), [], [], asyncio.Event()
     first = Call(await chats.answer(name, "q", model, format="parts"), "POST /")
     await eventually(lambda: started)
     await chats.stop(name)

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from calls import Call
 from differential import DENIED, PNG, UNKNOWN, Stage, Subject, is_approved, seeds, stage
+from jobs import reserve, write
 from providers import FORBIDDEN, Step, question, seeded_script
 from pydantic_ai import (
     Agent,
@@ -154,7 +155,7 @@ async def test_system_note_keeps_its_role_beside_the_system_prompt(stage: Stage,
     await chats.add_messages(name, [{"role": "system", "content": "Answer in French."}])
     for text in "Hi", "Thanks":
         if is_job:
-            await chats.write(name, await chats.reserve(name, text, format="ai-sdk"), model, is_last=True)
+            await write(chats, name, await reserve(chats, name, text, format="ai-sdk"), model)
         else:
             await Call(await chats.answer(name, text, model, format="ai-sdk"), "POST /")
     for prompt in stage.provider.prompts:

@@ -7,20 +7,21 @@ import asyncio
 import base64
 import json
 import os
+import re
 import uuid
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
 import pytest
-from chats import Application, message, say, summary
+from calls import Call
+from chats import Application, Worker, message, say
 from samples import read_samples, read_streams, restore_streams, write_sample
 from workers import eventually
 
 from mainstem import AttemptStart, Chats, Mainstem, ModelRun, Runs
 
 from cluster import ROOT, Cluster
-from support import Model, values_of
 
 DIRECTORY = Path(__file__).with_name("released") / "chats"
 SAMPLES = read_samples(DIRECTORY, ROOT / "sdk/js/test/released")
@@ -76,10 +77,12 @@ async def continue_run(chats: Chats, folder: str, id: str) -> dict[str, Any]:
     return got
 
 
-async def events_of(chats: Chats, chat: str, id: str, last: str | None = None) -> str:
-    """Returns the response for a job without its keep-alives, which depend on the time."""
-    parts = [part.decode() async for part in await chats.response(chat, id, last)]
-    return "".join(part for part in parts if not part.endswith(": keep-alive\n"))
+async def events_of(client: Mainstem, chat: str, id: str, last: str | None = None) -> str:
+    """Returns the response for a job, with the IDs that it had."""
+    folder, _, own = chat.rpartition("/")
+    last = (last or f"job.{id}.0").replace("job.", f"{own}.", 1)
+    call = await Call(Worker(f"{folder}/", None, mainstem=client), f"GET /chat/{own}/stream", {"last-event-id": last})
+    return re.sub("id: .*\n: keep-alive\n", "", call.body.decode()).replace(f"id: {own}.", "id: job.")
 
 
 async def store_chats(app: Application) -> None:
@@ -100,19 +103,6 @@ async def store_chats(app: Application) -> None:
     await app.ask(["q"], [{"text": "one "}, {"text": "two"}], id="events")
     content = {"type": "TEXT_MESSAGE_CONTENT", "messageId": "m", "delta": "hello"}
     await app.ask(["q"], [{"type": "RUN_STARTED"}, content, {"type": "RUN_FINISHED"}], id="ag-ui")
-
-
-async def store_jobs(chats: Chats, folder: str) -> dict[str, str]:
-    """Returns the ID of the job of each chat. Those of job-queued and job-interrupted wait for an attempt."""
-    kinds = "complete", "repeated", "failed", "stopped", "queued", "interrupted"
-    jobs = {f"job-{kind}": await chats.reserve(f"{folder}job-{kind}", "q") for kind in kinds}
-    for id in "job-repeated", "job-failed", "job-interrupted":
-        with pytest.raises(RuntimeError):
-            await chats.write(folder + id, jobs[id], Model("half", error=RuntimeError()), is_last=id == "job-failed")
-    for id in "job-complete", "job-repeated":
-        await chats.write(folder + id, jobs[id], values_of("one ", "ä\n\n", {"text": "three"}))
-    await chats.stop(folder + "job-stopped")
-    return jobs
 
 
 async def attach(chats: Chats, chat: str) -> dict[str, Any]:
@@ -181,23 +171,19 @@ async def store_runs(client: Mainstem, folder: str) -> Runs:
 if os.environ.get("RECORD"):
 
     async def test_record(cluster: Cluster, client: Mainstem) -> None:
-        app, chats = Application(client), Chats(client, deadline_seconds=3600)
+        app, chats = Application(client), Chats(client)
         await store_chats(app)
         await store_files_and_metadata(chats, app.folder)
-        jobs, server = await store_jobs(chats, app.folder), await store_runs(client, app.folder)
+        server = await store_runs(client, app.folder)
         sample = {"streams": await read_streams(cluster, client, app.folder), "chats": {}}
         await server.hand_over(grace_seconds=0)
         # The hand-over has changed "crashed", so the open runs continue in a copy.
         await restore_streams(cluster, copy := Application(client).folder, sample["streams"])
         for id in sorted(one.id for one in (await chats.list(app.folder)).chats):
-            shown = sample["chats"][id] = {"history": True, "running": id in ("job-queued", "job-interrupted")}
-            if shown["running"]:
-                await chats.stop(app.folder + id)
+            shown = sample["chats"][id] = {"history": True, "running": False}
             if id in ("handed-over", "crashed"):
                 shown["continuation"] = await continue_run(chats, copy, id)
             shown |= await show(chats, copy if "continuation" in shown else app.folder, id)
-            if id in jobs:
-                shown["job"] = {"id": jobs[id], "events": await events_of(chats, app.folder + id, jobs[id])}
         await write_sample(DIRECTORY, sample)
 
 
@@ -242,14 +228,11 @@ async def test_opens_and_continues_the_chat(app: Application, sample: Any, id: s
 
 
 @cases(has_job=True)
-async def test_reads_or_finishes_the_job(app: Application, sample: Any, id: str) -> None:
+async def test_reads_the_job(app: Application, sample: Any, id: str) -> None:
     shown, chat = sample["chats"][id], app.folder + id
     job, events = shown["job"]["id"], shown["job"]["events"]
     if shown["running"]:
-        assert await app.chats.write(chat, job, values_of("today")) == "complete"
-        assert summary((await app.chats.history(chat)).messages) == ["q", "today"]
-        return
-    assert await events_of(app.chats, chat, job) == events
+        await app.chats.stop(chat)
+    assert await events_of(app.client, chat, job) == events
     first, _, rest = events.partition("\n\n")
-    assert await events_of(app.chats, chat, job, first.rpartition("id: ")[2]) == rest
-    assert await app.chats.write(chat, job, values_of("late")) != "complete"
+    assert await events_of(app.client, chat, job, first.rpartition("id: ")[2]) == rest

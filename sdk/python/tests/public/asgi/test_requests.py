@@ -9,15 +9,14 @@ from typing import Any
 import pytest
 from aiohttp import web
 from calls import Call
-from chats import AI_SDK, Application, chunks_in, say, summary
+from chats import Application, chunks_in, say, summary
+from jobs import queued
 from starlette.applications import Starlette
 from starlette.requests import Request
-from starlette.responses import Response, StreamingResponse
 from starlette.routing import Route
 from workers import eventually
 
 from mainstem import Chats, Mainstem
-from mainstem.asgi import Resumable
 
 from support import Connect, Proxy
 
@@ -43,19 +42,11 @@ class Model:
             if pauses:
                 await self.gate.wait()
 
-        async def job(name: str, answer_id: str) -> None:
-            self.jobs.append(asyncio.create_task(chats.write(name, answer_id, model)))
-
         async def route(request: Request) -> Any:
-            if self._way == "middleware":
-                events = (f"data: {json.dumps(chunk)}\n\n" async for chunk in model(None))
-                return StreamingResponse(events, headers=AI_SDK, media_type="text/event-stream")
-            source = {"job": job} if self._way == "job" else {"model": model}
-            return await chats.answer(app.name, await request.json(), **source, format="ai-sdk", overlap=self._overlap)
+            source = queued(chats, model, self.jobs) if self._way == "job" else model
+            return await chats.answer(app.name, await request.json(), source, format="ai-sdk", overlap=self._overlap)
 
         worker: Any = Starlette(routes=[Route("/chat", route, methods=["POST"])])
-        if self._way == "middleware":
-            worker = Resumable(worker, mainstem=app.client, **app.options)
         return app.ask([question], worker=worker, mainstem={"answerId": self.id_of(answer)}, **fields)
 
     async def idle(self) -> None:
@@ -65,7 +56,7 @@ class Model:
         return self.ids.setdefault(answer, uuid.uuid4().hex)
 
 
-@pytest.fixture(params=["middleware", "model", "job"])
+@pytest.fixture(params=["model", "job"])
 def way(request: pytest.FixtureRequest, errors: object) -> Any:
     return request.param
 
@@ -125,13 +116,6 @@ async def test_stop_before_the_request_spares_another_answer(client: Mainstem, w
     await model.idle()
 
 
-async def test_early_stop_does_not_bypass_the_checks_of_a_route(client: Mainstem, errors: object) -> None:
-    app, id = Application(client), uuid.uuid4().hex
-    await Call(app.worker(), f"DELETE /chat/c/stream?answer={id}")
-    refused = await app.ask(["q"], Response(status_code=402), mainstem={"answerId": id})
-    assert (refused.status, await app.texts()) == (402, [])
-
-
 async def test_application_keeps_its_fields(client: Mainstem, errors: object) -> None:
     app, own = Application(client), {"answerId": uuid.uuid4().hex, "context": "store"}
     for question, answer in ("q1", "a1"), ("q2", "a2"):
@@ -146,8 +130,7 @@ async def test_refusal_is_repeated(client: Mainstem, way: str) -> None:
     await model.ask("q1", "a1")
     await model.ask("q2", "a2")
     first, second = [await model.ask("q1", "a3", trigger="regenerate-message", seen=["q1"]) for _ in range(2)]
-    # A preview of the middleware creates no stream, so its refusal is a status again.
-    texts = [second.body.decode()] if way == "middleware" else heard(second)
+    texts = heard(second)
     assert (first.status, texts, model.started) == (409, [first.body.decode()], ["a1", "a2"])
     await model.idle()
 

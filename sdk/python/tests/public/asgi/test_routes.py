@@ -20,6 +20,7 @@ from django.conf import settings
 from django.core.handlers.wsgi import WSGIHandler
 from django.test import override_settings
 from fastapi import FastAPI, Request
+from jobs import reserve
 from pydantic import BaseModel
 from starlette.convertors import PathConvertor, register_url_convertor
 from werkzeug.routing import BaseConverter
@@ -27,7 +28,7 @@ from werkzeug.serving import make_server
 from workers import Worker
 from yarl import URL
 
-from mainstem import Chats, Mainstem, blocking, path
+from mainstem import Chats, Mainstem, Runs, blocking, path
 
 import times
 from cluster import ROOT, Cluster
@@ -75,16 +76,19 @@ class Backend:
         if request.method != "POST":
             return chats.serve_list(folder, request)
         if "job" in request.headers:
-            return chats.answer(folder, request, job=self.send_job)
+            kind = Runs if isinstance(chats, Chats) else blocking.Runs
+            runs = kind(chats, model, folder=f"runs/{uuid.uuid4().hex}/", job=self.send_job, deadline_seconds=7200)
+            return chats.answer(folder, request, runs)
         return chats.answer(folder, request, async_model if isinstance(chats, Chats) else model)
 
-    def send_job(self, name: str, answer_id: str) -> None:
+    def send_job(self, name: str) -> None:
         self.jobs.append(name)
-        asyncio.run_coroutine_threadsafe(Chats(self.client).write(name, answer_id, async_model), self.loop).result()
+        worker = Runs(Chats(self.client), async_model, folder=name.rpartition("/")[0] + "/", job=print)
+        asyncio.run_coroutine_threadsafe(worker.take(name), self.loop).result()
 
     async def prepare(self, store: dict[str, Any]) -> str:
         """Returns a new user whose chats have this state."""
-        user, chats = uuid.uuid4().hex, Chats(self.client, deadline_seconds=3600)
+        user, chats = uuid.uuid4().hex, Chats(self.client)
         if store.get("messages"):
             await chats.add_messages(f"{user}/c", ROUTES["messages"])
         if "log" in store:
@@ -92,7 +96,7 @@ class Backend:
         if store.get("isBlocked"):
             await self.client.delete_prefix(f"{user}/", block_seconds=3600)
         if store.get("isAnswering"):
-            await chats.reserve(f"{user}/c", "q")
+            await reserve(chats, f"{user}/c", "q")
         if "fails" in store:
             self.failures[user] = store["fails"]
         return user
@@ -104,7 +108,8 @@ class Backend:
             body = {key: value for key, value in (ROUTES["ask"] | case["ask"]).items() if value is not None}
         text = case.get("text", "" if body is None else json.dumps(body))
         headers = {"Content-Type": "application/json", **case.get("headers", {})}
-        sending = self.session.request(method, URL(url, encoded=True), data=expand(text).encode(), headers=headers)
+        data = bytes.fromhex(case["hex"]) if "hex" in case else expand(text).encode()
+        sending = self.session.request(method, URL(url, encoded=True), data=data, headers=headers)
         async with sending as response:
             return response, (await response.read()).decode(errors="replace")
 

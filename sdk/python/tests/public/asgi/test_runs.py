@@ -13,6 +13,7 @@ import pytest
 from aiohttp import web
 from calls import Call
 from chats import chunks_in, message, summary
+from jobs import reserve, write
 from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.routing import Route
@@ -883,16 +884,16 @@ async def test_bad_arguments(site: Site) -> None:
         with pytest.raises(InvalidRequestError, match=text):
             await site.chats.answer(site.name, "q", site.server(), **options)
     with pytest.raises(InvalidRequestError, match="needs a model"):
-        await site.chats.write(site.name, "id", [], continues=True)
+        await write(site.chats, site.name, "id", [])
 
 
 async def test_job_continues_after_its_finished_steps(site: Site) -> None:
     chats = Chats(site.client, deadline_seconds=NEVER)
     site.agent.pause_at("in b")
-    id = await chats.reserve(site.name, "q", format="parts", data="user")
-    first = asyncio.create_task(chats.write(site.name, id, site.agent, continues=True))
+    id = await reserve(chats, site.name, "q", format="parts", data="user")
+    first = asyncio.create_task(write(chats, site.name, id, site.agent))
     await site.agent.reaches("in b")
-    assert [await chats.write(site.name, id, site.agent, continues=True), await first] == ["finished", "replaced"]
+    assert [await write(chats, site.name, id, site.agent), await first] == ["finished", "replaced"]
     assert await site.settled() == (["q", f"<a> {DONE} <b> output-error end"], [])
     assert [(run.attempt, run.data) for run in site.agent.runs] == [(1, "user"), (2, "user")]
     assert (site.agent.effects, (await chats.history(site.name)).attempts) == (["a", "b"], {id: 2})
@@ -903,9 +904,9 @@ async def test_job_that_starts_again_keeps_the_result_of_an_approved_tool(site: 
     chats, model = Chats(site.client, deadline_seconds=NEVER), Payment()
     model.in_tool.set()
     model.after_tool.set()
-    await chats.write(site.name, await chats.reserve(site.name, "q", format="parts"), model)
+    await write(chats, site.name, await reserve(chats, site.name, "q", format="parts"), model)
     body = {"messages": [approving((await chats.history(site.name)).messages[-1])]}
-    id = await chats.reserve(site.name, body, format="parts")
+    id = await reserve(chats, site.name, body, format="parts")
 
     async def failing(run: ModelRun) -> AsyncIterator[Any]:
         async for value in model(run):
@@ -918,17 +919,17 @@ async def test_job_that_starts_again_keeps_the_result_of_an_approved_tool(site: 
         yield "late"
 
     with pytest.raises(OSError):
-        await chats.write(site.name, id, failing)
-    await chats.write(site.name, id, stopping if is_stopped else model)
+        await write(chats, site.name, id, failing)
+    await write(chats, site.name, id, stopping if is_stopped else model)
     want = (["q", DONE], ["stopped"]) if is_stopped else (["q", f"{DONE} paid"], [])
     assert (await site.settled(), model.count) == (want, 1)
 
 
 async def test_queued_user_message_whose_job_finds_no_worker_is_lost(site: Site) -> None:
     chats = Chats(site.client, deadline_seconds=NEVER)
-    ids = [await chats.reserve(site.name, message(q), format="text", overlap="wait") for q in ("q1", "q2", "q3")]
+    ids = [await reserve(chats, site.name, message(q), format="text", overlap="wait") for q in ("q1", "q2", "q3")]
     await expire(site.client, f"{site.name}/answers/{ids[1]}")
-    await chats.write(site.name, ids[0], saying("a1"))
+    await write(chats, site.name, ids[0], saying("a1"))
     assert (await chats.history(site.name)).outcomes == {"q2": "lost"}
-    assert [await chats.write(site.name, id, saying("a")) for id in ids[1:]] == ["lost", "finished"]
+    assert [await write(chats, site.name, id, saying("a")) for id in ids[1:]] == ["lost", "finished"]
     assert await site.settled() == (["q1", "a1", "q2", "q3", "a"], ["lost"])

@@ -157,7 +157,7 @@ async def test_agent(stage: Stage, seed: int) -> None:
 async def test_workflow(stage: Stage, seed: int) -> None:
     features = [one for one in FEATURES if one not in ("finish", "forbidden")]
     workflow = Workflow(stage, APIS[seed % 3])
-    workflow.options = {"keep_hidden": True}
+    workflow.options = {"keep_state": True}
     await stage.compare(workflow, seeded_script(seed, features), faults=1)
 
 
@@ -207,7 +207,7 @@ async def test_later_turn_gets_the_rejection_after_a_crash_behind_the_denial(sta
 
 async def test_tool_gets_its_denial_once(stage: Stage) -> None:
     workflow = Workflow(stage, "chat")
-    workflow.options, workflow.acts_on_denial = {"keep_hidden": True}, True
+    workflow.options, workflow.acts_on_denial = {"keep_state": True}, True
     for fault in "crash at ToolDenied", "hand-over at ToolDenied":
         assert (await stage.check(Watched(stage, workflow), DENIAL, fault)).ledger == ["decline 0_0_0"]
     cut = await stage.play(workflow, DENIAL[:1], "crash at tool 0_0_0 runs")

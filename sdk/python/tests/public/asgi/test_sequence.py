@@ -11,9 +11,10 @@ import pytest
 from aiohttp import web
 from calls import Call
 from chats import Application, chunks_in, message, say, summary
+from jobs import reserve
 from workers import eventually
 
-from mainstem import Chats, ConflictError, Mainstem, MainstemError, UnavailableError
+from mainstem import Chats, Mainstem, MainstemError
 
 import times
 from cluster import PROGRAM, free_address
@@ -26,7 +27,7 @@ FINISH = {"type": "finish"}
 @pytest.fixture(autouse=True)
 def calm(errors: object) -> None:
     """No timer adds a request or changes the sequence, however slow the machine is."""
-    times.change(heartbeat=900, writer_pause=900, tick=900, question=900)
+    times.change(heartbeat=900, writer_pause=900, tick=900)
 
 
 @pytest.fixture
@@ -50,35 +51,21 @@ async def methods_of(proxy: Proxy, work: Any) -> list[str]:
     return sorted(request.method for request in proxy.requests[count:])
 
 
-@pytest.mark.parametrize("options", [{}, {"history": False}, {"context": "store"}, {"overlap": "steer"}])
+@pytest.mark.parametrize("options", [{}, {"overlap": "steer"}])
 async def test_requests_of_a_turn_and_of_an_idle_chat(proxy: Proxy, connect: Connect, options: dict[str, Any]) -> None:
     app, messages = Application(connect(proxy.url), **options), []
-    assert await methods_of(proxy, Call(app.worker(), RESUME)) == ["GET"] * 2
+    assert await methods_of(proxy, Call(app.worker(), RESUME)) == ["GET"]
     for i in range(12):
         script = [{"type": "start", "messageId": f"a{i}"}, *say(f"a{i}"), FINISH]
-        question = [f"q{i}"] if "context" in options else [*messages, f"q{i}"]
+        question = [*messages, f"q{i}"]
         methods = await methods_of(proxy, app.ask(question, script))
         # The history of a long chat needs a further read.
-        assert len(methods) <= (7 if "context" in options else 6)
+        assert len(methods) <= 7
         messages += [f"q{i}", f"a{i}"]
-    for worker in app.worker(), app.worker(replay_ended=False):
-        assert await methods_of(proxy, Call(worker, RESUME)) == ["GET"] * 2
+    assert await methods_of(proxy, Call(app.worker(), RESUME)) == ["GET"] * 2
     assert await methods_of(proxy, app.chats.history(app.name)) == ["GET"]
-    if app.options["history"]:
-        assert await methods_of(proxy, Call(app.worker(), HISTORY)) == ["GET"]
-        assert await app.texts() == messages
-
-
-async def test_slow_route_needs_one_further_request(proxy: Proxy, connect: Connect) -> None:
-    times.change(question=0)
-    app = Application(connect(proxy.url))
-
-    async def route(scope: Any, receive: Any, send: Any) -> None:
-        await eventually(lambda: connect().info(f"{app.name}/log"))
-        await app.response(say("a"), app.answers[0])(scope, receive, send)
-
-    assert len(await methods_of(proxy, app.ask(["q"], route))) == 7
-    assert await app.texts() == ["q", "a"]
+    assert await methods_of(proxy, Call(app.worker(), HISTORY)) == ["GET"]
+    assert await app.texts() == messages
 
 
 async def test_log_precedes_the_headers_and_the_model(proxy: Proxy, connect: Connect, client: Mainstem) -> None:
@@ -111,46 +98,6 @@ async def test_refused_request_starts_no_model(client: Mainstem) -> None:
     assert b"has changed" in asked.body and await app.texts() == ["q0", "a0", "q1"]
 
 
-async def start_unlogged(proxy: Proxy, connect: Connect, client: Mainstem) -> tuple[Application, Any, asyncio.Event]:
-    """Returns when the model has answered without the store. The event lets the requests pass."""
-    times.change(unlogged=0)
-    app, store = Application(client), proxy.hold()
-    asked = app.ask(["q"], [*say("a"), asyncio.Event()], app.worker(mainstem=connect(proxy.url)))
-    await eventually(lambda: b'"a"' in asked.body)
-    return app, asked, store
-
-
-@pytest.mark.usefixtures("live")
-async def test_unlogged_run_enters_the_log_while_it_runs(proxy: Proxy, connect: Connect, client: Mainstem) -> None:
-    app, asked, store = await start_unlogged(proxy, connect, client)
-    store.set()
-    await app.until_stored("text-end")
-    assert await app.chats.stop(app.name)
-    await asked
-    assert (await app.texts(), list((await app.chats.history(app.name)).outcomes.values())) == (["q", "a"], ["stopped"])
-
-
-@pytest.mark.usefixtures("live")
-@pytest.mark.parametrize("how", ["stop", "deletion"])
-async def test_unlogged_run_obeys(proxy: Proxy, connect: Connect, client: Mainstem, how: str) -> None:
-    times.change(unlogged=0)
-    app, store = Application(client), asyncio.Event()
-
-    async def hold_streams(request: web.BaseRequest) -> web.StreamResponse:
-        if request.method != "DELETE":
-            await store.wait()
-        return await proxy.forward(request)
-
-    proxy.handle = hold_streams
-    asked = app.ask(["q"], [*say("a"), asyncio.Event()], worker := app.worker(mainstem=connect(proxy.url)))
-    await eventually(lambda: b'"a"' in asked.body)
-    await (app.chats.stop(app.name, app.answers[0].id) if how == "stop" else Call(worker, "DELETE /chat?id=c"))
-    store.set()
-    assert chunks_in((await asked).body)[-1] == {"type": "abort"}
-    assert await app.texts() == (["q", "a"] if how == "stop" else [])
-    assert how == "stop" or not [one async for one in client.list(app.folder)]
-
-
 @pytest.mark.usefixtures("live")
 @pytest.mark.parametrize("has_log", [False, True])
 @pytest.mark.parametrize("is_short", [False, True])
@@ -172,14 +119,14 @@ async def test_deletion_before_the_append_leaves_nothing(
     assert not [one async for one in client.list(app.folder)]
 
 
-@pytest.mark.parametrize("options", [{}, {"context": "store"}])
+@pytest.mark.parametrize("options", [{}, {"overlap": "wait"}])
 async def test_blocked_folder_refuses_a_user_message(client: Mainstem, options: dict[str, str]) -> None:
     app = Application(client, **options)
     await client.delete_prefix(app.folder, block_seconds=600)
     asked = await app.ask(["q"], [RuntimeError("The model has started.")])
     assert (asked.status, asked.body) == (409, b"These chats have been deleted, and new ones are blocked for a while.")
-    for change in app.chats.reserve(app.name, "q"), app.chats.add_messages(app.name, ["q"]):
-        with pytest.raises(ConflictError) as raised:
+    for change in reserve(app.chats, app.name, "q"), app.chats.add_messages(app.name, ["q"]):
+        with pytest.raises(MainstemError) as raised:
             await change
         assert raised.value.reason == "FOLDER_BLOCKED"
 
@@ -197,28 +144,13 @@ async def test_page_tools_must_be_names(client: Mainstem, tools: object) -> None
         Application(client, page_tools=tools).worker()
 
 
-async def test_blocked_folder_ends_a_slow_route(client: Mainstem) -> None:
-    times.change(question=0)
-    app = Application(client)
-    await client.delete_prefix(app.folder, block_seconds=600)
-    assert (await app.ask(["q"], lambda _, receive, __: receive())).status == 409
-
-
-async def test_block_stops_an_unlogged_run(proxy: Proxy, connect: Connect, client: Mainstem) -> None:
-    app, asked, store = await start_unlogged(proxy, connect, client)
-    await client.delete_prefix(app.folder, erase=True, block_seconds=600)
-    store.set()
-    assert chunks_in((await asked).body)[-1] == {"type": "abort"}
-    assert not [one async for one in client.list(app.folder)]
-
-
 @pytest.mark.usefixtures("live")
 @pytest.mark.parametrize("state", ["idle", "running", "stopped"])
 async def test_reads_write_nothing(proxy: Proxy, connect: Connect, client: Mainstem, state: str) -> None:
     app, reader = Application(client), connect(proxy.url)
     await app.ask(["q1"], say("a1"))
     if state != "idle":
-        job = await Chats(client, deadline_seconds=3600).reserve(app.name, "q2")
+        job = await reserve(Chats(client), app.name, "q2")
     if state == "stopped":
         await client.stop(f"{app.name}/answers/{job}", {"type": "abort"})
     chats, worker = Chats(reader), app.worker(mainstem=reader)
@@ -258,11 +190,9 @@ async def test_reads_add_no_entries_to_the_raft_log() -> None:
 async def test_reader_saves_the_end_of_a_dead_writer_but_does_not_wait(
     proxy: Proxy, connect: Connect, client: Mainstem, name: str, can_write: bool
 ) -> None:
-    chats, released = Chats(client, deadline_seconds=3600), asyncio.Event()
-    stream = f"{name}/answers/{await chats.reserve(name, 'q')}"
-    await client.append(
-        stream, "data: a\n\n", headers={"Stream-Closed": "true", "Stream-Close-Reason": "lease_expired"}
-    )
+    chats, released = Chats(client), asyncio.Event()
+    stream = f"{name}/answers/{await reserve(chats, name, 'q')}"
+    await client.append_all(stream, say("a"), headers={"Stream-Closed": "true", "Stream-Close-Reason": "lease_expired"})
 
     async def hold_writes(request: web.BaseRequest) -> web.StreamResponse:
         if request.method != "GET":
@@ -295,7 +225,7 @@ async def test_full_quota_keeps_the_outcome(
     assert chunks_in((await asked).body)[-1]["type"] == ("finish" if how == "failed" else "abort")
     history = await app.chats.history(app.name)
     assert (summary(history.messages), list(history.outcomes.values())) == (["q", "a"], [how])
-    for line in RESUME, f"{RESUME}?answer={app.answers[0].id}":
+    for line in RESUME, f"{RESUME}?answer={app.answers[0].answer_id}":
         assert chunks_in((await Call(app.worker(), line)).body)[-1]["type"] == last
     assert "lacks an answer" in errors[-1].getMessage()
     errors.clear()
@@ -321,7 +251,7 @@ async def test_answer_that_fits_only_its_stream_is_kept_or_failed(
     await eventually(lambda: any("lacks an answer" in error.getMessage() for error in errors))
     errors.clear()
     proxy.handle = proxy.forward
-    stream = await send_to_node("HEAD", app.client.url(f"{app.name}/answers/{app.answers[0].id}"))
+    stream = await send_to_node("HEAD", app.client.url(f"{app.name}/answers/{app.answers[0].answer_id}"))
     history = await app.chats.history(app.name)
     assert (stream.headers.get("Stream-TTL"), summary(history.messages)) == (ttl, ["q", "a"])
     assert list(history.outcomes.values()) == ["failed"] * refuses_ttl
@@ -332,13 +262,7 @@ async def test_answer_that_fits_only_its_stream_is_kept_or_failed(
     [([FINISH], "finished"), ([{"type": "error", "errorText": "No."}], "failed"), ([{"type": "abort"}], "stopped")],
 )
 async def test_close_states_the_outcome(client: Mainstem, script: list[Any], outcome: str) -> None:
-    app = Application(client, history=False)
+    app = Application(client)
     await app.ask(["q"], script)
     assert not await app.chats.stop(app.name)
-    assert (await client.info(f"{app.name}/answers/{app.answers[0].id}")).labels["outcome"] == outcome
-
-
-async def test_older_nodes_give_a_clear_error(proxy: Proxy, connect: Connect, name: str) -> None:
-    refuse(proxy, 503, "UPGRADE_UNFINISHED", lambda request: "Stream-Labels" in request.headers)
-    with pytest.raises(UnavailableError, match=r"Chats need nodes of version 0\.2\.0"):
-        await Chats(connect(proxy.url)).add_messages(name, ["q"])
+    assert (await client.info(f"{app.name}/answers/{app.answers[0].answer_id}")).labels["outcome"] == outcome

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from jobs import reserve, write
 from pydantic_ai import Agent, BinaryContent, ToolReturn
 from pydantic_ai.models.function import DeltaToolCall, FunctionModel
 from test_graph_state import Notebook
@@ -63,8 +64,8 @@ class Screens:
     async def ask(self, name: str, times: int = 1) -> list[int]:
         """Returns the numbers of the earlier screenshots in the last turn."""
         for _ in range(times):
-            id = await self.chats.reserve(name, "Look.", format="ai-sdk")
-            outcome = await self.chats.write(name, id, lambda run: pydantic_ai.stream(self.agent, run), is_last=True)
+            id = await reserve(self.chats, name, "Look.", format="ai-sdk")
+            outcome = await write(self.chats, name, id, lambda run: pydantic_ai.stream(self.agent, run))
             assert outcome == "finished"
         return self.seen
 
@@ -120,8 +121,8 @@ async def test_large_response_stays_with_what_the_graph_has_redacted(url: str) -
         return {"messages": [HumanMessage("[redacted]", id=state["messages"][-2].id)]}
 
     async def ask(text: str) -> None:
-        id = await chats.reserve(name, text, format="parts")
-        await chats.write(name, id, lambda run: langgraph.stream(graph, run, keep_state=True), is_last=True)
+        id = await reserve(chats, name, text, format="parts")
+        await write(chats, name, id, lambda run: langgraph.stream(graph, run, keep_state=True))
 
     graph = StateGraph(MessagesState).add_sequence([say, redact]).add_edge(START, "say").compile()
     async with Mainstem(url, retry_seconds=120) as client:

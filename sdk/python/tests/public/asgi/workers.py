@@ -1,12 +1,9 @@
-"""Workers, a user and a model for the tests of the middleware. As a program, it is a worker that a test can kill."""
+"""Workers, a user and a model for the tests of chats."""
 
 import asyncio
 import contextlib
-import json
-import os
 import re
 import socket
-import sys
 import time
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -20,9 +17,6 @@ from starlette.background import BackgroundTask
 from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 from starlette.routing import Route
-
-from mainstem import Mainstem
-from mainstem.asgi import Resumable
 
 
 class Model:
@@ -186,24 +180,3 @@ async def eventually(condition: Callable[[], object | Awaitable[object]]) -> Non
     while not (await result if asyncio.iscoroutine(result := condition()) else result):
         assert time.monotonic() < deadline, "the condition did not become true"
         await asyncio.sleep(0.02)
-
-
-if __name__ == "__main__":
-    # The first argument is the owner. Each other one has a listening socket, a prefix and the nodes.
-    # The models fall silent after three tokens.
-    sockets, apps = [], {}
-    for descriptor, prefix, urls in map(json.loads, sys.argv[2:]):
-        sockets.append(socket.socket(fileno=descriptor))
-        apps[sockets[-1].getsockname()] = Resumable(
-            chat_app(Model(allowed=3)),
-            mainstem=Mainstem(urls, token=os.environ["DS_TOKEN"], retry_seconds=90),
-            paths=["/chat"],
-            owner=lambda _: sys.argv[1],
-            prefix=prefix,
-            lease_seconds=3600,
-        )
-
-    async def app(scope: Any, receive: Any, send: Any) -> None:
-        await apps[scope["server"]](scope, receive, send)
-
-    uvicorn.Server(uvicorn.Config(app, lifespan="off", log_level="warning", ws="none")).run(sockets)

@@ -1,5 +1,5 @@
 """Runs that outlive a process. A run keeps one stream through all its attempts, and each attempt fences the others.
 
 The lease of this stream is the deadline: it runs out while no attempt is alive, and the server then ends the answer.
-Either a folder of lease streams starts the next attempt (`Runs`), or a queue does (../jobs).
+A folder of lease streams starts the next attempt.
 """

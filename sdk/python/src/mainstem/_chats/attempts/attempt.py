@@ -39,10 +39,6 @@ class Terms:
     """It counts from 1. A reservation has 0, and calls no model."""
     kept: list[Json] = field(default_factory=list)
     """The events that follow its first message."""
-    continues: bool = True
-    is_last: bool = True
-    """An exception of the model fails the run."""
-    has_model: bool = True
     format: DeclaredFormat | None = None
     """What the model yields, if it is not the model of the first request."""
 
@@ -57,7 +53,7 @@ class Attempt:
         """The description in the first message of the run."""
         self.terms = terms
         self.lease: InnerWriter | None = None
-        """Its lease stream. A job has none."""
+        """Its lease stream."""
         self.clean_ups: list[Callable[[], Awaitable[object]]] = []
         """They are called if this attempt finishes the answer."""
         self.is_leaving = False
@@ -77,20 +73,20 @@ class Attempt:
         self.run.failure = FAILURE
         # Only then does the sender get the events directly, and the stream has no others.
         serves_sender = terms.number == 1 and not turn.taken
-        self.run.recording = Recording(has_history=serves_sender, collects=serves_sender)
+        self.run.recording = Recording(serves_sender=serves_sender)
 
     @classmethod
     def of_request(cls, chat: Chat, request: ChatRequest, plan: Plan) -> "Attempt":
-        turn = Turn(chat, request, stored_format(plan.format) if plan.format else "sse")
+        turn = Turn(chat, request, stored_format(plan.format))
         attempt = cls(turn, job_of(turn, plan), Terms(0 if plan.is_reserved else 1), plan)
-        attempt.run.outlasts_request = bool(plan.leases and request.answer_id)
+        attempt.run.outlasts_request = bool(request.answer_id)
         return attempt
 
     @classmethod
-    def of_store(cls, stored: StoredRun, terms: Terms, lease: InnerWriter | None = None) -> "Attempt":
+    def of_store(cls, stored: StoredRun, terms: Terms, lease: InnerWriter) -> "Attempt":
         """Call it after `StoredRun.append_attempt`. The run takes over the writer, also if no model is ever called."""
         assert stored.writer
-        turn = stored.turn(terms.kept, has_model=terms.has_model, has_lease=bool(lease))
+        turn = stored.turn(terms.kept)
         attempt = cls(turn, stored.job, terms, stored.writer)
         attempt.lease = lease
         attempt.run.steering.taken.update(event["id"] for event in terms.kept if event["type"] == "steering-message")
@@ -145,7 +141,7 @@ class Attempt:
             self.leave(cause)
         record = stored.tally.pause_after(took_seconds, asked_seconds, random.random())
         # Nobody renews the TTL of a stream during a pause.
-        ttl_seconds = min(chat.options.ttl_seconds, chat.options.log_ttl_seconds or math.inf)
+        ttl_seconds = min(chat.options.ttl_seconds, chat.options.history_ttl_seconds or math.inf)
         fits = record["seconds"] <= min(ttl_seconds / 2, _times.ASKED_PAUSE_SECONDS_MAX)
         if run.is_active and not (fits and record["spent"] <= self.model_retry_seconds):
             return False
@@ -204,9 +200,8 @@ class Attempt:
                 logger.exception("The answer %s cannot delete the state of its agent.", run.turn.chat.name)
 
     async def _hold_lease(self, plan: Plan) -> InnerWriter | None:
-        if plan.leases:
-            ticket = Ticket(self.job["key"], self.terms.number, self.run.turn.chat.name, self.run.turn.id)
-            self.lease = await plan.leases.hold(ticket, plan.deadline_seconds)
+        ticket = Ticket(self.job["key"], self.terms.number, self.run.turn.chat.name, self.run.turn.id)
+        self.lease = await plan.leases.hold(ticket, plan.deadline_seconds)
         return self.lease
 
     # Reports whether this attempt has closed the stream.
@@ -234,7 +229,7 @@ class Attempt:
     async def _add_late_results(self) -> None:
         run, turn = self.run, self.run.turn
         with suppress(MainstemError):
-            if turn.is_logged and turn.chat.options.history and await run.wait_for_tools():
+            if turn.is_logged and await run.wait_for_tools():
                 # Another attempt can have ended the run in another way.
                 info = await impatiently(turn.chat.mainstem.info(turn.chat.runs.name_of(turn.id)))
                 if stated_outcome(info) in ("stopped", None):

@@ -7,7 +7,7 @@ import asyncio
 from dataclasses import replace
 
 from ..format.request import ChatRequest
-from ..routes import answering, event_source
+from ..routes import answering
 from ..routes.errors import refuse
 from ..routes.responses import Reply
 from ..store.chat import Chat
@@ -30,14 +30,10 @@ class Reservation:
         return not (self.run.refusal or self.run.outcome)
 
     async def enter(self) -> None:
-        run, chat = self.run, self.run.turn.chat
+        run = self.run
         try:
             run.begin()
             await run.placed()
-            # No writer watches the stream of a job that waits in its queue, so this is the only look for a deletion.
-            is_job = not self.attempt.lease
-            if is_job and run.is_active and not await chat.mainstem.info(chat.runs.name_of(run.turn.id)):
-                run.refuse("deleted")
         finally:
             self.attempt.leave()
         await asyncio.wait([run.task])
@@ -52,14 +48,4 @@ class Reservation:
             return refusal
         if run.refusal == "deleted":
             return refuse("CONFLICT", "The chat has been deleted.")
-        if turn.format == "ai-sdk":
-            return await answering.reply_from_stream(turn)
-        reply = await event_source.response(turn.chat, turn.id, None)
-        reply.headers.append((b"mainstem-answer", turn.id.encode()))
-        return reply
-
-
-async def reserve(chat: Chat, request: ChatRequest, plan: Plan) -> Reservation:
-    reservation = Reservation(chat, request, plan)
-    await reservation.enter()
-    return reservation
+        return await answering.reply_from_stream(turn)

@@ -67,8 +67,7 @@ class AttemptStart:
     """The number of the attempt that begins. It is at least 2."""
     cause: str
     """Is `"handover"` after an orderly shutdown, `"lost"` if the last server has died or lost contact with the
-    store, and `"retry"` after a pause for [`model_retry_seconds`](#model_retry_seconds). A server without this
-    option reports `"handover"` after a pause.
+    store, and `"retry"` after a pause for [`model_retry_seconds`](#model_retry_seconds).
     """
     interrupted: list[InterruptedCall]
     """The calls whose outcome is unknown."""
@@ -81,7 +80,7 @@ class Runs:
     in place of the model:
 
     ```python
-    runs = Runs(chats, model, folder="runs/chat/", model_retry_seconds=300)
+    runs = Runs(chats, model, folder="runs/chat/")
 
     @asynccontextmanager
     async def lifespan(app):
@@ -161,7 +160,7 @@ class Runs:
         max_attempts: int = 10,
         deadline_seconds: int = 600,
         on_attempt: Callable[[AttemptStart], object] | None = None,
-        model_retry_seconds: float = 0,
+        model_retry_seconds: float = 300,
         max_runs: int | None = None,
         job: Callable[[str], object] | None = None,
     ) -> None:
@@ -382,9 +381,6 @@ class Runs:
     async def _report(self, cause: Cause, call: StepwiseCall) -> None:
         turn = call.run.turn
         unknown = [one for one in call.interrupted if one.id not in call.unstarted]
-        # A program without the option does not know this cause.
-        if cause == "retry" and not self._settings.model_retry_seconds:
-            cause = "handover"
         start = AttemptStart(turn.chat.name, turn.id, call.number, cause, unknown)
         try:
             if self._on_attempt and inspect.isawaitable(result := self._on_attempt(start)):

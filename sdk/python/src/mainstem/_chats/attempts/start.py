@@ -34,28 +34,27 @@ class _StalledError(UnavailableError):
 class Plan:
     """The arguments of the application for all attempts."""
 
-    format: DeclaredFormat | None
+    format: DeclaredFormat
     deadline_seconds: int
-    data: object = None
-    leases: LeaseFolder | None = None
-    """Without them, the tasks of a job start the attempts."""
-    is_reserved: bool = True
+    data: object
+    leases: LeaseFolder
+    is_reserved: bool
     """This process only stores the request, and another one makes the first attempt."""
 
 
 def job_of(turn: Turn, plan: Plan) -> Json:
     """Returns the description for the first message of the run."""
-    request, options = turn.request, turn.chat.options
-    job: Json = {"deadline": plan.deadline_seconds, "history": options.history}
+    request = turn.request
+    job: Json = {"deadline": plan.deadline_seconds, "history": True}
     body = {field: value for field, value in request.body.items() if field not in ("messages", "message")}
     job |= present({"format": plan.format, "body": body or None, "continues": request.continues})
-    job |= present({"key": secrets.token_hex(16) if plan.leases else None, "data": plan.data})
-    if plan.leases and plan.is_reserved:
+    job |= present({"key": secrets.token_hex(16), "data": plan.data})
+    if plan.is_reserved:
         job["reserved"] = True
-    if plan.format and request.answer_id:
+    if request.answer_id:
         job["files"] = True
     if turn.overlap != "replace" or request.has_approval:
-        job["waits"] = {"request": request.stored(), "overlap": turn.overlap, "context": options.context}
+        job["waits"] = {"request": request.stored(), "overlap": turn.overlap, "context": "store"}
     return job
 
 
@@ -80,7 +79,7 @@ async def _create_stream(turn: Turn, job: Json, hold_lease: HoldLease) -> InnerW
     try:
         _, lease = await both(create(), hold_lease())
         # The response to its creation was lost, and the lease has ended before the repetition.
-        if writer and "key" in job and not lease:
+        if writer and not lease:
             raise _StalledError(_STALLED)
         if writer and lease and await _is_lost(turn, lease, overdue_at):
             raise _StalledError(_STALLED)

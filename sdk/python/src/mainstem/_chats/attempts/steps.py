@@ -19,13 +19,12 @@ from typing import Any
 
 from ... import _times
 from ..._connection import is_outage
-from ..._messages import encode
 from ...errors import ClosedError, InvalidRequestError
 from ..format.fields import Json, type_of
 from ..format.formats import has_effect
 from ..format.progress import CALLS, ENDS, STARTS, Calls, has_end, is_complete, is_result
-from ..format.records import SAVED, Format, outcome_of_event
-from ..run.declared import Encoder, encoder_of
+from ..format.records import SAVED, outcome_of_event
+from ..run.declared import encoder_of
 from ..run.model_call import ModelCall
 from ..store.logger import logger
 from .attempt import Attempt
@@ -39,16 +38,15 @@ _warned: weakref.WeakSet[object] = weakref.WeakSet()
 
 
 class StepwiseCall(ModelCall):
-    """A job that starts again needs this order only for approved tools."""
+    continues = True
 
     def __init__(self, attempt: Attempt, on_start: Callable[["StepwiseCall"], Awaitable[None]] | None = None) -> None:
         job, terms, turn = attempt.job, attempt.terms, attempt.run.turn
-        format = terms.format or job.get("format")
-        encoder = encoder_of(format, turn.message_id) if format else _Values(turn.message_id)
+        encoder = encoder_of(terms.format or job["format"], turn.message_id)
         body = job.get("body", {}) if turn.taken else turn.request.body
         super().__init__(attempt.run, encoder, body, extracts_files=bool(job.get("files")))
         self.attempt = attempt
-        self.number, self.data, self.continues = terms.number, job.get("data"), terms.continues
+        self.number, self.data = terms.number, job.get("data")
         if turn.taken:
             self.unstarted, self.held = turn.taken.unstarted, turn.taken.held
         self._on_start = on_start
@@ -63,7 +61,6 @@ class StepwiseCall(ModelCall):
         self._has_open_step = False
         # It is None until the run begins.
         self._calls: Calls | None = None
-        self._is_ordered = False
         # The interrupted calls that have neither their error nor a result in the stream.
         self._unknown: list[str] = []
 
@@ -71,7 +68,7 @@ class StepwiseCall(ModelCall):
         self.attempt.clean_ups.append(clean_up)
 
     async def save(self) -> None:
-        if self.continues and self.run.is_active:
+        if self.run.is_active:
             self._has_open_step = False
             self._add(SAVED)
             await self._store()
@@ -93,8 +90,6 @@ class StepwiseCall(ModelCall):
         await super().next_step(keeps_text)
 
     async def wait_for_call(self, id: str) -> None:
-        if not self.continues:
-            return
         self._tools_wait = True
         calls, run = self._calls, self.run
         assert calls
@@ -119,10 +114,9 @@ class StepwiseCall(ModelCall):
         if not self.run.is_active:
             return
         turn, kept = self.run.turn, self.attempt.terms.kept
-        if turn.taken and turn.taken.has_started and self.continues:
+        if turn.taken and turn.taken.has_started:
             self.interrupted = turn.taken.interrupt(turn.continued)
         self._calls = Calls(self._approved_ids())
-        self._is_ordered = self.continues or bool(self._calls.running)
         self._unknown = [call.id for call in self.interrupted]
         self._leave_if_due()
         await super()._open()
@@ -140,7 +134,7 @@ class StepwiseCall(ModelCall):
             self._complete()
 
     async def _outlast(self, error: Exception) -> bool:
-        if not (self.attempt.lease and self.run.is_active):
+        if not self.run.is_active:
             return False
         if is_outage(error):
             self.attempt.leave(error)
@@ -150,13 +144,10 @@ class StepwiseCall(ModelCall):
         asked_seconds = wait_after(error, is_silent=self._pace.is_silent(self._loop.time())) if may_retry else None
         return asked_seconds is not None and await self.attempt.pause(asked_seconds, error)
 
-    def _abandon(self) -> None:
-        super()._abandon() if self.attempt.terms.is_last else self.attempt.leave()
-
     # An own loop waits at each `yield`. Of the frameworks, only Pydantic AI has values that a format takes directly.
     def _check_protection(self, value: object, records: list[Json]) -> None:
         is_of_framework = type(value).__module__.startswith("pydantic_ai.")
-        if not (is_of_framework and self.continues) or self._tools_wait:
+        if not is_of_framework or self._tools_wait:
             return
         client = self.run.turn.chat.mainstem
         if client not in _warned and any(is_result(one) and not one.get("providerExecuted") for one in records):
@@ -169,7 +160,7 @@ class StepwiseCall(ModelCall):
     def _needs_store(self, records: list[Json]) -> bool:
         # A held call waits for the store only together with the start of its tool.
         unheld = (one for one in records if not (self.run.tools.holds and type_of(one) in CALLS))
-        return self._is_ordered and any(map(has_effect, unheld))
+        return any(map(has_effect, unheld))
 
     async def _store(self) -> None:
         await self.run.flush()
@@ -188,7 +179,7 @@ class StepwiseCall(ModelCall):
             if self._has_empty_step and type_of(record) == "start-step":
                 self._has_empty_step = False
                 continue
-            super()._add_all(self._admit(record) if self._is_ordered else [record])
+            super()._add_all(self._admit(record))
         # A loop that does not say when it asks for another step continues from the results of its last one.
         if not self._memory and any(is_result(one) and not one.get("providerExecuted") for one in records):
             self.attempt.notice_shutdown()
@@ -251,18 +242,5 @@ class StepwiseCall(ModelCall):
             await super()._pull(source)
         except asyncio.CancelledError:
             # The event loop ends, which is no fault of the model.
-            if self.attempt.lease:
-                self.attempt.leave()
+            self.attempt.leave()
             raise
-
-
-class _Values(Encoder):
-    """Without a declared format, each JSON value becomes a server-sent event."""
-
-    format: Format = "sse"
-
-    def begin(self) -> list[Json]:
-        return []
-
-    def encode(self, value: object) -> list[Any]:
-        return [f"data: {encode(value).decode()}\n\n"]

@@ -15,7 +15,7 @@ from ...parts import decisions_of
 from ..format.fields import Json
 from ..format.own_messages import Notes
 from ..format.progress import Cause, Progress, interrupted_ids
-from ..format.records import ATTEMPT_LABEL, WILL, Format, outcome_label
+from ..format.records import ATTEMPT_LABEL, WILL, outcome_label
 from ..format.request import ChatRequest
 from ..routes.answering import stored_format
 from ..run.taken import Taken
@@ -25,8 +25,6 @@ from ..store.logger import logger
 from ..store.run_streams import is_blocked, is_removed, lacks_room
 from .tally import Tally
 
-# The stream has this label from the failure of a job's model until the next attempt.
-RETRY_LABEL = "retry"
 # The epoch of an attempt is the length of the stream, followed by random bits for attempts that begin together.
 _RANDOM_BITS = 24
 # A larger copy takes several appends.
@@ -88,12 +86,10 @@ class StoredRun:
         approved = [one.call.id for one in decisions_of(request.get("messages") or []) if one.is_approved]
         return [id for id in interrupted_ids(kept, approved) if id in self.progress.held] if kept else []
 
-    async def append_attempt(
-        self, number: int, cause: Cause, kept: list[Json], *, is_exact: bool, has_waited: bool = False
-    ) -> bool:
+    async def append_attempt(self, number: int, cause: Cause, kept: list[Json], *, has_waited: bool = False) -> bool:
         """Fences the earlier attempts, and replaces their events with `kept`.
 
-        With `is_exact`, it changes nothing and returns False if the stream has grown since the last read.
+        It changes nothing and returns False if the stream has grown since the last read.
         """
         writer = self.writer = self._next_writer()
         # The first attempt after a reservation has no cause.
@@ -109,10 +105,9 @@ class StoredRun:
             record["held"] = held
         is_in_place = self.progress.is_in_place(kept)
         self._has_empty_step = is_in_place and self.progress.has_empty_step
-        headers = label_headers({ATTEMPT_LABEL: str(number), RETRY_LABEL: ""} if number > 1 else None)
-        if is_exact:
-            # A pause or `renew` has given the lease another duration.
-            headers |= {"If-Match": f'"{self._offset}"', **self._lease(self.job["deadline"]).headers()}
+        headers = label_headers({ATTEMPT_LABEL: str(number)} if number > 1 else None)
+        # A pause or `renew` has given the lease another duration.
+        headers |= {"If-Match": f'"{self._offset}"', **self._lease(self.job["deadline"]).headers()}
         try:
             for messages in _appends_of([{"mainstem": "retry", "number": number}] if is_in_place else [record, *kept]):
                 await writer.add(messages, headers)
@@ -140,18 +135,15 @@ class StoredRun:
             await mainstem._connection.request(Request("POST", mainstem._connection.path_of(self.name), headers))
         await mainstem.info(self.chat.log_name)
 
-    def turn(self, kept: list[Json], *, has_model: bool, has_lease: bool) -> Turn:
+    def turn(self, kept: list[Json]) -> Turn:
         """Returns the turn of the first request, which the log has as a run or as a waiting request."""
         chat, job, request = self.chat, self.job, ChatRequest()
-        options = replace(chat.options, history=job["history"], context=chat.options.context if has_lease else "page")
+        options = chat.options
         if waits := job.get("waits"):
             request = ChatRequest.of_stored(waits["request"])
-            options = replace(options, overlap=waits["overlap"], context=waits["context"])
-        if not has_model:
-            options = replace(options, silence_seconds=0)
-        format: Format = stored_format(job["format"]) if "format" in job else "sse"
+            options = replace(options, overlap=waits["overlap"])
+        format = stored_format(job["format"])
         turn = Turn(Chat(chat.mainstem, chat.name, options), request, format)
-        turn.trusts_browser = options.trusts_browser if waits else chat.options.trusts_browser
         started = (event.get("messageId") for event in kept if event["type"] == "start")
         taken = Taken(
             self.id,
@@ -160,7 +152,6 @@ class StoredRun:
             notes=self.notes.list if kept else [],
             continues=job.get("continues") or next(started, None),
             waits=bool(waits),
-            reads_context=has_model and options.history,
             has_started=self.progress.has_started,
             held=set(self.progress.held),
             unstarted=set(self.held_in(kept)),

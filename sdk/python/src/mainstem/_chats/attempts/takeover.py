@@ -173,7 +173,7 @@ class Takeover:
                 await close_stream(stored.chat.mainstem, stored.name, failure, "failed")
             else:
                 try:
-                    if await stored.append_attempt(ticket.number, cause, kept, is_exact=True, has_waited=has_waited):
+                    if await stored.append_attempt(ticket.number, cause, kept, has_waited=has_waited):
                         return kept
                 except MainstemError as error:
                     if isinstance(error, InvalidRequestError) and not await stored.read():

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Any
 
-from .compat.guessed_text import GuessedText, Piece, piece_of
 from .fields import Json, type_of
+from .stored.guessed_text import GuessedText, Piece, piece_of
 
 _EVENT = re.compile(r"\ufeff?\s*(data|event|id|retry|):")
 _EFFECTS = (

@@ -8,9 +8,9 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from .compat.guessed_text import GuessedText, Piece
 from .fields import Json, type_of
 from .formats import begins_event, has_json_lines, piece_of_line, values_of
+from .stored.guessed_text import GuessedText, Piece
 
 # The field with the text of each type of delta.
 _DELTA_FIELDS = {

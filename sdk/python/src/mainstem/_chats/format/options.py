@@ -3,7 +3,7 @@
 import math
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, fields
-from typing import Any, Literal
+from typing import Any, Literal, get_args
 
 from ... import _times
 from ...errors import InvalidRequestError
@@ -11,45 +11,42 @@ from .input.file_urls import is_url_prefix
 
 Overlap = Literal["replace", "wait", "steer"]
 
-BODY_BYTES_MAX = 32 * 2**20
+BODY_BYTES_MAX = 8 * 2**20
+CONTEXT_BYTES_MAX = 8 * 2**20
 FILE_BYTES_MAX = 10 * 2**20
-_OPTIONAL = ("history_ttl_seconds", "max_live_reads", "max_context_file_bytes", "max_context_bytes")
+_OPTIONAL = ("history_ttl_seconds", "max_live_reads", "max_context_file_bytes")
 
 
 @dataclass(frozen=True, kw_only=True)
 class Options:
-    """The options that all entry points share. `Chats` describes them, and its signature has the defaults."""
+    """`Chats` describes the options, and its signature has the defaults."""
 
     ttl_seconds: int
     lease_seconds: int
     history_ttl_seconds: int | None
-    context: Literal["page", "store"]
     context_turns: int
     page_tools: Collection[str] | None
     silence_seconds: float
     poll_seconds: float
     max_file_bytes: int
     max_context_file_bytes: int | None
-    file_urls: Collection[str] | None
-    max_body_bytes: int = BODY_BYTES_MAX
-    max_context_bytes: int | None = None
-    max_live_reads: int | None = None
-    finish_tools: bool = False
-    history: bool = True
+    file_urls: Collection[str]
+    common_files: bool
+    max_body_bytes: int
+    max_context_bytes: int
+    max_live_reads: int | None
     overlap: Overlap = "replace"
-    # Only for ../routes/compat: version 0.1.0 stored an answer under the name of its chat.
-    has_released_answers: bool = False
 
     @staticmethod
-    def of(arguments: Mapping[str, Any], **others: Any) -> "Options":
+    def of(arguments: Mapping[str, Any]) -> "Options":
         """Takes its fields from the arguments of a constructor, and checks them."""
-        return Options(**{one.name: arguments[one.name] for one in fields(Options) if one.name in arguments}, **others)
+        return Options(**{one.name: arguments[one.name] for one in fields(Options) if one.name in arguments})
 
     def __post_init__(self) -> None:
         tools = () if self.page_tools is None else self.page_tools
         if isinstance(tools, str) or not isinstance(tools, Collection) or any(type(one) is not str for one in tools):
             raise InvalidRequestError(f"page_tools is {tools!r}. Pass a list with the names of tools.")
-        urls = () if self.file_urls is None else self.file_urls
+        urls = self.file_urls
         if isinstance(urls, str) or not isinstance(urls, Collection) or not all(map(is_url_prefix, urls)):
             raise InvalidRequestError(f'file_urls is {urls!r}. Pass a list of prefixes, with a "/" after each host.')
         if type(self.poll_seconds) not in (int, float) or not 0 < self.poll_seconds <= _times.POLL_SECONDS_MAX:
@@ -65,27 +62,7 @@ class Options:
             value = getattr(self, option)
             if (type(value) is not int or value < 1) and not (value is None and option in _OPTIONAL):
                 raise InvalidRequestError(f"{option} is {value!r}. Pass a number of bytes.")
-        if type(self.finish_tools) is not bool:
-            raise InvalidRequestError(f"finish_tools is {self.finish_tools!r}. Pass True or False.")
-        for option, values in ("context", ("page", "store")), ("overlap", ("replace", "wait", "steer")):
-            value = getattr(self, option)
-            if value not in values:
-                raise InvalidRequestError(f"{option} is {value!r}. Pass one of {', '.join(values)}.")
-            if value != values[0] and not self.history:
-                raise InvalidRequestError(f"{option} is {value!r}, which needs a history. Pass history=True.")
-
-    @property
-    def trusts_browser(self) -> bool:
-        return self.context == "page"
-
-    @property
-    def log_ttl_seconds(self) -> int | None:
-        return self.history_ttl_seconds if self.history else self.ttl_seconds
-
-
-def check_deadline(deadline_seconds: int, ttl_seconds: int) -> None:
-    """The stream of a job's answer must outlast the wait for its attempt."""
-    if type(deadline_seconds) is not int or not 1 <= deadline_seconds <= 86_400:
-        raise InvalidRequestError(f"deadline_seconds is {deadline_seconds!r}. Pass an int from 1 to 86400.")
-    if type(ttl_seconds) is not int or ttl_seconds < deadline_seconds:
-        raise InvalidRequestError(f"ttl_seconds is {ttl_seconds!r}. Pass an int of at least deadline_seconds.")
+        if type(self.common_files) is not bool:
+            raise InvalidRequestError(f"common_files is {self.common_files!r}. Pass True or False.")
+        if self.overlap not in get_args(Overlap):
+            raise InvalidRequestError(f"overlap is {self.overlap!r}. Pass one of {', '.join(get_args(Overlap))}.")

@@ -1,7 +1,7 @@
 """What an attempt keeps of the earlier ones. sdk/attempt-cases.json has the rules as data."""
 
 import re
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Iterable
 from typing import Any, Literal
 
 from .fields import Json, present, type_of
@@ -113,18 +113,6 @@ class Progress:
         events = [event for event in self._kept.events() if event["type"] != "ACTIVITY_SNAPSHOT"]
         events = _without_half_inputs(events)
         return events if has_end(events) else [*events, *_ends_of_open_texts(events)]
-
-    def earlier_results(self, approved: Collection[str]) -> list[Json]:
-        """Returns the events for an attempt that starts again: the results of the calls in the continued message."""
-        events, seen, results = self._kept.events(), set(), []
-        for event in events:
-            # Pydantic AI sends an approved call once more before it runs the tool.
-            if event["type"] == "tool-input-available" and event.get("toolCallId") in approved:
-                continue
-            if is_result(event) and event.get("toolCallId") not in seen and event["type"] != "tool-input-error":
-                results.append(event)
-            seen.add(event.get("toolCallId"))
-        return [*(event for event in events[:1] if event["type"] in STARTS), *results] if results else []
 
     def _dropped_types(self) -> list[str]:
         return [one["type"] for one in self._rest if one["type"] != "message-metadata" and not one.get("transient")]

@@ -2,10 +2,10 @@
 
 from typing import Literal
 
-# The status of each reason. Some differ in JavaScript, because released programs rely on them.
+# The status of each reason.
 STATUSES = {
     "INVALID_REQUEST": 400,
-    "ID_TOO_LONG": 414,
+    "ID_TOO_LONG": 400,
     "CHAT_NOT_FOUND": 404,
     "FILE_NOT_FOUND": 404,
     "ANSWER_NOT_FOUND": 404,

@@ -55,7 +55,7 @@ class Resume:
 
 @dataclass
 class ChatRequest:
-    """What a tab or an application asks of a chat. Without a history, it has no messages."""
+    """What a tab or an application asks of a chat."""
 
     messages: list[Json] = field(default_factory=list)
     trigger: object = None
@@ -64,7 +64,7 @@ class ChatRequest:
     seen: list[object] | None = None
     # The ID that the tab has chosen for the run. A stop or a repetition of the request can then come first.
     answer_id: str | None = None
-    # With "store", the model gets its messages from the store, whatever the option of the server is.
+    # It is "store" for the hook and for AG-UI. The name and the value are part of the stored format.
     context: Literal["store"] | None = None
     # It continues the last answer, which has failed, is lost or was stopped. Such a request never waits.
     continues_unfinished: bool = False
@@ -73,12 +73,10 @@ class ChatRequest:
     # Its responses to interrupts, and whether a request without them must wait for them.
     resume: Resume | None = None
     heeds_interrupts: bool = False
-    # The JSON that a tab has posted. It is empty if the application has passed only a text or a message.
+    # The JSON that a tab has posted. It is empty if the application has passed only a text.
     body: Json = field(default_factory=dict)
     # The format of the events that the tab expects.
     format: Format = "sse"
-    # These messages lack something of the body that a browser may not send.
-    restricted_ids: frozenset[str] = frozenset()
 
     @staticmethod
     def of_stored(fields: Json) -> "ChatRequest":
@@ -93,11 +91,6 @@ class ChatRequest:
         fields = {name: getattr(self, name) for name in _STORED_FIELDS}
         resume = self.resume and {key: getattr(self.resume, name) for name, key in _STORED_RESUME.items()}
         return copy.deepcopy(fields | {"messages": self.messages[-1:], "answer_id": None, "resume": resume})
-
-    @property
-    def has_all_messages(self) -> bool:
-        """The body has a list of the messages of the AI SDK or of AG-UI, and not only the last one."""
-        return self.format != "sse" and isinstance(self.body.get("messages"), list)
 
     @property
     def continues(self) -> str | None:

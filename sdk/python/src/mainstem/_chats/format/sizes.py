@@ -12,20 +12,13 @@ _CONTAINER_BYTES = 32
 _STRING_BYTES = 16
 _ESCAPED_BRACKETS = rb"\u007b", rb"\u007B", rb"\u005b", rb"\u005B"
 
-# A tab that sends all its messages cannot have more, because the handler of JavaScript would refuse its body.
-_DEFAULT_PAGE_BYTES = 32 * 2**20
-# A message of useChat can have several photos as data URLs.
-_DEFAULT_MESSAGE_BYTES = 64 * 2**20
+# An answer of useChat can have several photos as data URLs.
+_ANSWER_BYTES_MAX = 64 * 2**20
 # A body may have this number of objects and lists, however low its limit is. They need about 16 MiB.
 _FEW_CONTAINERS = 2**18
 
 # Unlike `encode`, it takes each number that a reader has decoded.
 _encoder = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), default=str, skipkeys=True)
-
-
-def page_bytes_of(options: Options) -> int:
-    """Returns the limit for a page that a tab gets, and for the messages that wait."""
-    return options.max_context_bytes or _DEFAULT_PAGE_BYTES
 
 
 def check_message_size(request: ChatRequest, options: Options) -> None:
@@ -35,14 +28,14 @@ def check_message_size(request: ChatRequest, options: Options) -> None:
         last = [resume.user_message]
     limits = [(one, options.max_context_bytes if one["role"] == "user" else None) for one in last]
     for value, limit in [*limits, ([request.results, resume and resume.entries], None)]:
-        if size_of(value) > (bytes_max := limit or _DEFAULT_MESSAGE_BYTES):
+        if size_of(value) > (bytes_max := limit or _ANSWER_BYTES_MAX):
             raise _too_large(f"The message has more than {bytes_max} bytes. Send less text or smaller files.")
 
 
 def takes_more(steps: list[Json], more: object, options: Options) -> bool:
     """Reports whether an answer has room for more from a browser. Each request could otherwise add a whole body."""
     of_browser = [step for step in steps if step["type"] == "results" or step.get("replaces")]
-    return not options.max_context_bytes or size_of([of_browser, more]) <= options.max_context_bytes
+    return size_of([of_browser, more]) <= options.max_context_bytes
 
 
 def check_results_size(steps: list[Json], results: list[Json], options: Options) -> None:

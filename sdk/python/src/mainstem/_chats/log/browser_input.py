@@ -1,7 +1,4 @@
-"""What a browser may add to an answer if the context comes from the store: approvals, and results of its own tools.
-
-A browser that supplies the context can tell the model anything, so these rules would not restrict it.
-"""
+"""What a browser may add to an answer: approvals, and results of its own tools."""
 
 from collections.abc import Collection
 

@@ -13,7 +13,7 @@ from ..._connection import JSON, NO_RULES, Request
 from ..._labels import label_headers
 from ..._messages import array_of, decode, encode
 from ..._reader import Page
-from ...errors import ConflictError, GoneError, MainstemError, NotFoundError, UnavailableError
+from ...errors import ConflictError, GoneError, MainstemError, NotFoundError
 from ..format.fields import Json, present, type_of
 from ..format.sizes import size_of, size_of_json
 from . import DamagedError
@@ -307,13 +307,7 @@ class Log:
     async def _send(self, method: str, body: bytes, headers: dict[str, str], success: int) -> str | None:
         connection = self._mainstem._connection
         request = Request(method, connection.path_of(self._name), {**JSON, **headers}, body)
-        try:
-            response = await connection.request(request)
-        except MainstemError as error:
-            if error.reason != "UPGRADE_UNFINISHED":
-                raise
-            text = "Chats need nodes of version 0.2.0 or later. Upgrade all nodes of the cluster."
-            raise UnavailableError(text, status=error.status, reason=error.reason) from error
+        response = await connection.request(request)
         return response.headers["Stream-Next-Offset"] if response.status == success else None
 
     # A repetition after a lost response is refused like the append of a rival. The state entry shows which it was.

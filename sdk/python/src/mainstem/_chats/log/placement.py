@@ -84,9 +84,9 @@ async def place(log: Log, request: ChatRequest, options: Options) -> Placement:
     is_stored = match.index == len(request.messages) - 1
 
     if last["role"] == "assistant":
-        if hidden or last["id"] in deleted or not (is_stored or options.trusts_browser):
+        if hidden or last["id"] in deleted or not is_stored:
             return "stale"
-        if node and is_stored and (placement := _place_continuation(node, last, options)) != "placed":
+        if node and (placement := _place_continuation(node, last, options)) != "placed":
             return placement
     elif node and is_stored:
         return _place_again(log, request, node, hidden, has_seen_all, options)
@@ -96,7 +96,7 @@ async def place(log: Log, request: ChatRequest, options: Options) -> Placement:
         move_head(log, node.last)
         _complete(log, node, request.messages[match.index], options)
     if not is_stored:
-        _add_missing(log, match, request, options.trusts_browser, follows_match=bool(node and has_seen_all))
+        log.extend({"type": "message", "message": last, "revised": not request.is_new_user_message or None})
     return "placed"
 
 
@@ -129,7 +129,7 @@ async def _place_results(log: Log, results: list[Json], options: Options) -> Pla
     for node in await last_nodes(log, 1):
         stored, _ = build(node.id, node.steps)
         new = results_of(stored, {"parts": results}) if stored else []
-        if not options.trusts_browser and permitted_results(node, new, options.page_tools) != new:
+        if permitted_results(node, new, options.page_tools) != new:
             return "unpermitted"
         check_results_size(node.steps, new, options)
         if new:
@@ -141,11 +141,8 @@ async def _place_resume(log: Log, request: ChatRequest, resume: Resume, options:
     recent = await last_nodes(log, RECENT_MESSAGES)
     user_message = resume.user_message
     resume.known, resume.continues = resume.entries, None
-    # The log cannot tell a new chat from one that has expired or comes from another database.
     if not recent:
-        if user_message and options.trusts_browser:
-            log.extend({"type": "message", "message": user_message})
-        return "placed" if user_message and options.trusts_browser else "stale"
+        return "stale"
     is_deleted = recent[0].id in await deleted_ids(log)
     answer = recent[0] if recent[0].role == "assistant" and not is_deleted else None
     interrupts, entries = open_interrupts(answer), {entry["interruptId"]: entry for entry in resume.entries}
@@ -238,29 +235,14 @@ async def _find_match(log: Log, request: ChatRequest, options: Options) -> _Matc
     return match
 
 
-# Adds the messages that the tab has and the log lacks.
-def _add_missing(log: Log, match: _Match, request: ChatRequest, trusts_browser: bool, *, follows_match: bool) -> None:
-    messages = request.messages
-    # An answer needs its user message before it. A greeting before the first user message belongs to the application.
-    user_messages = (i for i, one in enumerate(messages) if i > match.index and one["role"] == "user")
-    first = match.index + 1 if follows_match else next(user_messages, -1)
-    steered = match.steered
-    for message in messages[first if trusts_browser else -1 :]:
-        if message["role"] != "system" and message["id"] not in steered:
-            is_revised = message is messages[-1] and message["role"] == "user" and not request.is_new_user_message
-            log.extend({"type": "message", "message": message, "revised": is_revised or None})
-
-
-# Adds the tool results of the tab to an answer, or the tokens that the store has missed.
+# Adds the tool results of the tab to an answer.
 def _complete(log: Log, node: Node, of_browser: Json, options: Options) -> None:
     if node.role != "assistant":
         return
     stored, _ = build(node.id, node.steps)
     offered = results_of(stored, of_browser) if stored else []
-    results = offered if options.trusts_browser else permitted_results(node, offered, options.page_tools)
-    if options.trusts_browser and _is_ahead(node, stored, of_browser) and takes_more(node.steps, of_browser, options):
-        log.extend({"type": "message", "message": of_browser, "replaces": True})
-    elif results and takes_more(node.steps, results, options):
+    results = permitted_results(node, offered, options.page_tools)
+    if results and takes_more(node.steps, results, options):
         log.extend({"type": "results", "results": results})
 
 
@@ -269,7 +251,7 @@ def _place_continuation(node: Node, of_browser: Json, options: Options) -> Place
     if stored and _count_parts(stored) > _count_parts(of_browser):
         return "stale"
     results = results_of(stored, of_browser) if stored else []
-    if not options.trusts_browser and permitted_results(node, results, options.page_tools) != results:
+    if permitted_results(node, results, options.page_tools) != results:
         return "unpermitted"
     check_results_size(node.steps, results, options)
     calls = {call["toolCallId"]: call for call in tools_of(stored)}
@@ -279,27 +261,13 @@ def _place_continuation(node: Node, of_browser: Json, options: Options) -> Place
         if call.get("state") == "approval-requested":
             return any(result["toolCallId"] == approval["toolCallId"] for result in results)
         if not stored or approved_of(call) is None:
-            return options.trusts_browser and _is_ahead(node, stored, of_browser)
+            return False
         # A run has ended without a result for this call, and the tab has completed another one.
         is_same = call.get("state") == "approval-responded" and approved_of(call) == approved_of(approval)
         return is_same and bool(results)
 
     approvals = (call for call in tools_of(of_browser) if call.get("state") == "approval-responded")
     return "placed" if all(map(is_allowed, approvals)) else "stale"
-
-
-# The sender gets tokens before the store does.
-def _is_ahead(node: Node, stored: Json | None, of_browser: Json) -> bool:
-    is_cut = node.outcome in ("stopped", "lost")
-    if not is_cut or not stored:
-        return is_cut
-    leads = [sent - log for sent, log in zip(_measures(of_browser), _measures(stored), strict=True)]
-    return min(leads) >= 0 and max(leads) > 0
-
-
-def _measures(message: Json) -> tuple[int, int, int]:
-    length = sum(len(part["text"]) for part in message["parts"] if isinstance(part.get("text"), str))
-    return _count_parts(message), length, sum(bool(call.get("approval")) for call in tools_of(message))
 
 
 def _count_parts(message: Json) -> int:

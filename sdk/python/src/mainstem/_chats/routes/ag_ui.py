@@ -6,7 +6,6 @@ from typing import Any
 
 from ...errors import InvalidRequestError
 from ..format.fields import Json, present
-from ..format.formats import json_or_text
 from ..format.input.readable import NO_TEXT, content_of
 from ..format.prompts import inline_data_of, is_call, result_of, steps_of
 from ..format.request import ChatRequest, Resume, message_of
@@ -20,7 +19,6 @@ REFUSED_RESUME = {
     "code": "interrupts",
 }
 _MEDIA = ("image", "audio", "video", "document")
-_INSTRUCTIONS = ("system", "developer")
 
 
 def is_ag_ui(body: object) -> bool:
@@ -53,19 +51,6 @@ def messages_of(messages: Sequence[Mapping[str, Any]]) -> list[Json]:
         else:
             converted.append({"id": message["id"], "role": message["role"], "content": _content_of(message["parts"])})
     return converted
-
-
-def with_history(of_browser: list[Any], prompt: list[Json], *, trusts_browser: bool) -> list[Any]:
-    """Returns the messages for an agent. Those of a tab stay if they agree with the log, which lacks their IDs."""
-    stored, own = messages_of(prompt), [message for message in of_browser if isinstance(message, dict)]
-    ids = [message.get("id") for message in own]
-    first = next((i for i, message in enumerate(stored) if message["role"] == "user"), None)
-    start = 0
-    if trusts_browser and first is not None and stored[first]["id"] in ids:
-        start, stored = ids.index(stored[first]["id"]), stored[first:]
-    if _essence_of(own[start:]) == _essence_of(stored):
-        return of_browser
-    return [*own[:start], *(one for one in own[start:] if one.get("role") in _INSTRUCTIONS), *stored]
 
 
 def _entry_of(value: object) -> Json:
@@ -127,23 +112,3 @@ def _is_media(part: Json) -> bool:
         return False
     has_type = isinstance(source.get("mimeType"), str if source["type"] == "data" else str | None)
     return has_type and isinstance(source.get("value"), str) and source["value"] != ""
-
-
-# Returns the texts, calls and results of some messages, however they are divided.
-def _essence_of(messages: list[Json]) -> tuple[list[object], list[object], dict[str, object]]:
-    texts: list[Any] = []
-    calls: list[object] = []
-    results: dict[str, object] = {}
-    for message in messages:
-        role, content = message.get("role"), message.get("content")
-        if role == "user":
-            texts += [[content], ""]
-        elif role == "tool":
-            results[str(message.get("toolCallId"))] = content
-        elif role == "assistant":
-            texts[-1:] = ["".join(map(str, [*texts[-1:], content or ""]))]
-            for call in message["toolCalls"] if isinstance(message.get("toolCalls"), list) else ():
-                function = call["function"] if isinstance(call, dict) and isinstance(call.get("function"), dict) else {}
-                arguments = json_or_text(str(function.get("arguments") or "{}"))
-                calls.append((function and call.get("id"), function.get("name"), arguments))
-    return texts, calls, results

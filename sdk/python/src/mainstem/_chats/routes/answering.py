@@ -27,11 +27,10 @@ from ..store.chat import Chat
 from ..store.logger import logger
 from ..store.run_streams import stated_outcome
 from . import ag_ui, resume, shutdown, sse
-from .answer_ids import Place, id_in_events
 from .delivery import Delivery, error_event
 from .errors import Failure, failure_of, refuse, reply_to_error
 from .responses import BrokenResponseError, Headers, KeepAlive, Reply, text_reply
-from .sse import EventId, Interruption
+from .sse import EventId, Interruption, id_in_events
 
 EVENT_HEADERS = {"content-type": "text/event-stream"}
 _MOVED = {"type": "error", "errorText": "The answer continues on another server. Reload the page.", "mainstem": "moved"}
@@ -54,7 +53,7 @@ class Answering:
 
     def __init__(self, call: ModelCall) -> None:
         self.call, self.run, turn = call, call.run, call.run.turn
-        start = EventId(id_in_events(turn.chat), turn.id, 0)
+        start = EventId(id_in_events(turn.chat.name), turn.id, 0)
         call.sender = self._delivery = Delivery(self.run, start, turn.format, EVENT_HEADERS)
         # The stream of a run with attempts begins with their description.
         if self.run.attempt:
@@ -175,9 +174,9 @@ async def reply_to_refusal(run: Run) -> Reply | None:
 
 
 async def reply_from_stream(turn: Turn) -> Reply:
-    """Returns the response to a request of the AI SDK whose model runs elsewhere.
+    """Returns the response to a request whose model runs elsewhere.
 
-    No chunk can discard a failed attempt. The response breaks there, and the tab resumes it.
+    No chunk of the AI SDK can discard a failed attempt. The response breaks there, and the tab resumes it.
     """
     has_events = False
 
@@ -189,7 +188,10 @@ async def reply_from_stream(turn: Turn) -> Reply:
         return placeholder_of(record, turn.request.body) if control_of(record) else record
 
     try:
-        reply = await impatiently(resume.records(Place(turn.chat, id_in_events(turn.chat)), turn.id, 0, chunk_of))
+        is_of_ai_sdk = turn.format == "ai-sdk"
+        reply = await impatiently(
+            resume.records(turn.chat, turn.id, 0, chunk_of) if is_of_ai_sdk else resume.events(turn.chat, turn.id)
+        )
     except MainstemError as error:
         return refuse(*failure_of(error))
     reply.headers.append((b"mainstem-answer", turn.id.encode()))
@@ -216,7 +218,7 @@ async def _after_pause(turn: Turn) -> AsyncGenerator[bytes, None]:
                     break
                 progress.add(record)
                 first += 1
-        reply = await resume.records(Place(turn.chat, id_in_events(turn.chat)), turn.id, first, chunk_of)
+        reply = await resume.records(turn.chat, turn.id, first, chunk_of)
         if not isinstance(reply.body, bytes):
             async with aclosing(reply.body) as chunks:
                 while (chunk := await shutdown.until_shutdown(_next_of(chunks))) is not None:

@@ -73,13 +73,11 @@ class Outbox:
 
 
 class Delivery:
-    def __init__(
-        self, run: Run, start: EventId, format: Format, headers: dict[str, str], *, is_for_sdk: bool = False
-    ) -> None:
+    def __init__(self, run: Run, start: EventId, format: Format, headers: dict[str, str]) -> None:
         """`headers` are those that a resumed response repeats."""
         self.format = format
         self.count = 0
-        """The number of events, or of chunks if the body has no events."""
+        """The number of events."""
         self.outbox = Outbox()
         self.start = start
         """The position before the first event."""
@@ -87,12 +85,10 @@ class Delivery:
         """The sender is a tab of the JavaScript package, which counts the messages of the stream."""
         self._run = run
         self._turn = run.turn
-        self._headers = headers
-        self._is_for_sdk = is_for_sdk
         self._last = b""
         self._interruption: Interruption | None = None
         if format != "ai-sdk":
-            self._set_format(format)
+            run.add(response_record(format, headers))
 
     @property
     def is_full(self) -> bool:
@@ -104,7 +100,7 @@ class Delivery:
         if control_of(record):
             if self.can_resume:
                 self.add_placeholder(record)
-        elif self.format != "raw":
+        else:
             self._send_event(sse.text_of(self.format, record, message))
 
     def add_placeholder(self, record: object = None) -> None:
@@ -134,11 +130,6 @@ class Delivery:
                 yield chunk
 
     async def _last_chunks(self) -> AsyncGenerator[bytes, None]:
-        # A short answer can end before the log has refused its request.
-        turn = self._turn
-        if not (self._interruption or turn.is_logged or turn.request.is_new_user_message) and turn.chat.options.history:
-            await asyncio.wait([self._run.task], timeout=_times.IMPATIENT_SECONDS)
-            self._interruption = "stale" if self._run.refusal == "stale" else None
         if self._interruption:
             yield self._closing_event(self._interruption)
         await asyncio.wait([self._run.task], timeout=_times.END_SECONDS)
@@ -147,7 +138,7 @@ class Delivery:
         end = self.start.at(None)
         if (self.format, interruption) == ("ai-sdk", "incomplete"):
             return sse.with_id(error_event("ai-sdk", self._run.failure["errorText"]), end)
-        return sse.closing_event(self.format, interruption, self._last, end, self._is_for_sdk)
+        return sse.closing_event(self.format, interruption, self._last, end)
 
     async def _stored_chunks(self) -> AsyncGenerator[bytes, None]:
         _connection.impatience()
@@ -160,13 +151,9 @@ class Delivery:
             replay = None
         if not replay:
             raise BrokenResponseError
-        async with aclosing(replay.chunks(self._is_for_sdk)) as chunks:
+        async with aclosing(replay.chunks()) as chunks:
             async for chunk in chunks:
                 yield chunk
-
-    def _set_format(self, format: Format) -> None:
-        self.format = format
-        self._run.add(response_record(format, self._headers))
 
     def _send_event(self, event: bytes) -> None:
         self._send(sse.with_id(event, self.start.at(self.count + 1)))
@@ -181,6 +168,4 @@ def error_event(format: Format, text: str) -> bytes:
     """Returns the end of a response that has failed after its status, without the empty line."""
     if format == "ai-sdk":
         return b"data: %b\n\n%b" % (encode({"type": "error", "errorText": text}), sse.DONE)
-    if format == "ag-ui":
-        return b"data: " + encode({"type": "RUN_ERROR", "message": text, "code": "refused"})
-    return b"event: incomplete\ndata: " + encode({"error": text})
+    return b"data: " + encode({"type": "RUN_ERROR", "message": text, "code": "refused"})

@@ -88,6 +88,7 @@ async def _upload(chat: Chat, request: Request) -> Reply:
         return refuse("FILE_TOO_LARGE", chat.files.too_large)
     if request.is_incomplete(data):
         return refuse("BODY_INCOMPLETE", "The file is incomplete. Send it again.")
+    chat.files.check_upload(data, header(request.headers, b"content-type"))
     try:
         return json_reply(
             {"url": await chat.files.add(data, header(request.headers, b"content-type"), _times.UPLOAD_SECONDS)}

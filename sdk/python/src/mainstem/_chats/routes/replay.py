@@ -100,7 +100,7 @@ class Replay:
     def end_id(self) -> EventId:
         return self.after.at(None)
 
-    async def chunks(self, is_for_sdk: bool = False) -> AsyncGenerator[bytes, None]:
+    async def chunks(self) -> AsyncGenerator[bytes, None]:
         async with aclosing(self._batches):
             while self._texts or not self._has_ended:
                 if not self._texts:
@@ -110,7 +110,7 @@ class Replay:
                 self._has_shown = True
                 yield text
         if self.end != "complete":
-            yield sse.closing_event(self.format, self.end or "stopped", self._last, self.end_id, is_for_sdk)
+            yield sse.closing_event(self.format, self.end or "stopped", self._last, self.end_id)
         elif done := self._done():
             yield done
 

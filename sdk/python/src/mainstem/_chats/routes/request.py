@@ -1,89 +1,76 @@
-"""Checks the body that a tab has posted, or the message that an application has passed, and returns its request."""
+"""Checks the body that a tab has posted, or the text that an application has passed, and returns its request."""
 
+import base64
 import json
 import re
 from dataclasses import replace
-from typing import Any
+from typing import Any, TypeGuard
 
 from ..._messages import encode
 from ...errors import InvalidRequestError
 from ..format.fields import Json
+from ..format.input.charsets import check_text
 from ..format.input.permitted import permitted_message, permitted_result
-from ..format.input.user_message import check_own_message, check_user_message
-from ..format.options import BODY_BYTES_MAX, Options
+from ..format.input.user_message import check_user_message
+from ..format.options import Options
 from ..format.records import Format
 from ..format.request import ChatRequest, message_of
 from ..format.sizes import check_containers, check_message_size
 from ..run.declared import DeclaredFormat
-from ..store.chat import Chat
 from . import ag_ui
 from .naming import id_in_body, is_folder, name_in
 from .responses import Request, header
 
 
-async def chat_and_question(name: str, argument: object, options: Options) -> tuple[str, object, bool]:
+async def chat_and_question(name: str, argument: object, options: Options) -> tuple[str, object]:
     """Takes the arguments of `Chats.answer`. It reads a request, and adds the ID in a body to a folder.
 
-    The last result is whether a browser has posted the question. It raises an InvalidRequestError whose text suits
-    the tab.
+    It raises an InvalidRequestError whose text suits the tab.
     """
     posted = await _read_body(argument, options.max_body_bytes) if isinstance(argument, Request) else argument
     if isinstance(posted, bytes):
         check_containers(posted, options.max_body_bytes)
     value = _plain(posted)
-    is_posted = isinstance(posted, bytes) or is_body(value)
-    return name_in(name, id_in_body(value)) if is_folder(name) and is_posted else name, value, is_posted
+    is_posted = isinstance(posted, bytes) or isinstance(value, dict)
+    return name_in(name, id_in_body(value)) if is_folder(name) and is_posted else name, value
 
 
-def request_of(
-    argument: object, format: DeclaredFormat | None, options: Options, *, is_posted: bool = False
-) -> ChatRequest:
-    """Takes the argument `question` of `Chats`. It raises an InvalidRequestError whose text suits the tab."""
-    value = _plain(argument)
-    request = request_in(value, options.max_body_bytes) if is_body(value) else ChatRequest([message_of(value)])
-    # The messages of such a tab are no UI messages, so a model can get only the stored ones.
+def request_of(value: object, format: DeclaredFormat, options: Options) -> ChatRequest:
+    """Takes the question from `chat_and_question`. It raises an InvalidRequestError whose text suits the tab."""
+    request = _request_in(value, options.max_body_bytes) if _is_body(value) else ChatRequest([_user_message_of(value)])
     if request.format == "ag-ui":
         request.context, request.heeds_interrupts = "store", True
     if request.format != "sse" and (request.format == "ag-ui") != (format == "ag-ui"):
         raise InvalidRequestError(f'The browser expects the events of {request.format}, but format is "{format}".')
-    if is_posted or isinstance(argument, bytes) or is_body(value):
-        admit(request, options)
-    elif format:
-        check_own_message(request.messages[-1])
+    _admit(request, options)
     check_message_size(request, options)
     return request
 
 
-def admit(request: ChatRequest, options: Options) -> None:
+def _admit(request: ChatRequest, options: Options) -> None:
     """Removes from a request what a browser may not send. For its new user message, it raises an error instead."""
     resume = request.resume
     if resume and resume.user_message and resume.ends_with_user_message:
         check_user_message(resume.user_message, options.file_urls)
     elif request.messages:
-        check_user_message(
-            request.messages[-1],
-            options.file_urls,
-            is_revision=not request.is_new_user_message,
-            trusts_browser=options.trusts_browser and _has_context(request),
-        )
-    given, request.messages = request.messages, [permitted_message(one, options.file_urls) for one in request.messages]
-    request.restricted_ids = frozenset(
-        kept["id"] for one, kept in zip(given, request.messages, strict=True) if one != kept
-    )
+        check_user_message(request.messages[-1], options.file_urls, is_revision=not request.is_new_user_message)
+    request.messages = [permitted_message(one, options.file_urls) for one in request.messages]
+    if options.common_files and request.is_new_user_message:
+        _check_texts(request.messages[-1])
     request.results = [permitted_result(result, options.file_urls) for result in request.results]
     if resume:
         resume.user_message = resume.user_message and permitted_message(resume.user_message, options.file_urls)
         resume.entries = [permitted_result(entry, options.file_urls) for entry in resume.entries]
 
 
-def chat_for(request: ChatRequest, chat: Chat) -> Chat:
-    """If the request lacks the earlier messages, the model gets them from the store, whatever the option is."""
-    return chat if _has_context(request) else Chat(chat.mainstem, chat.name, replace(chat.options, context="store"))
+def _check_texts(message: Json) -> None:
+    for part in message["parts"]:
+        if part["type"] == "file" and (url := re.match("data:([^;]*);base64,", part.get("url", ""))):
+            check_text(base64.b64decode(part["url"][url.end() :]), url[1], "")
 
 
-def is_body(argument: object) -> bool:
+def _is_body(value: object) -> TypeGuard[Json]:
     """Reports whether the argument `question` is the body of a request, and not a text or a message."""
-    value = _plain(argument)
     if not isinstance(value, dict):
         return False
     # A tab can add a field with the name `role` to its body.
@@ -91,9 +78,15 @@ def is_body(argument: object) -> bool:
     return "role" not in value or (has_messages and "parts" not in value)
 
 
-def request_in(body: Json, bytes_max: int = BODY_BYTES_MAX) -> ChatRequest:
+def _user_message_of(value: object) -> Json:
+    if (message := message_of(value))["role"] != "user":
+        raise InvalidRequestError("The question is no user message. Give it the role user.")
+    return message
+
+
+def _request_in(body: Json, bytes_max: int) -> ChatRequest:
     """Knows the bodies of useChat and of AG-UI. Any other body needs a list of messages."""
-    format, messages, last = format_of_body(body), body.get("messages", [body.get("message")]), last_message_in(body)
+    format, messages, last = _format_of_body(body), body.get("messages", [body.get("message")]), _last_message_in(body)
     resume = body.get("resume") if format == "ag-ui" and isinstance(body.get("messages"), list) else None
     if last is None and not (isinstance(resume, list) and resume):
         raise InvalidRequestError(f"The request has no question. Post up to {bytes_max} bytes of JSON with messages.")
@@ -113,14 +106,14 @@ def request_in(body: Json, bytes_max: int = BODY_BYTES_MAX) -> ChatRequest:
     return replace(request, body=body, format=format)
 
 
-def format_of_body(body: Json) -> Format:
+def _format_of_body(body: Json) -> Format:
     """Returns the format of the events that the sender of a body expects."""
-    last = last_message_in(body)
+    last = _last_message_in(body)
     is_ui_message = isinstance(last, dict) and "parts" in last and "id" in last
     return "ag-ui" if ag_ui.is_ag_ui(body) else "ai-sdk" if is_ui_message else "sse"
 
 
-def last_message_in(body: Json) -> object:
+def _last_message_in(body: Json) -> object:
     messages = body.get("messages", [body.get("message")])
     return messages[-1] if isinstance(messages, list) and messages else None
 
@@ -140,11 +133,7 @@ async def _read_body(request: Request, bytes_max: int) -> bytes:
     return body
 
 
-def _has_context(request: ChatRequest) -> bool:
-    return request.format == "ai-sdk" and request.has_all_messages
-
-
-# Takes the object `mainstem` from a body. Its presence selects the context of the store.
+# Takes the object `mainstem` from a body.
 def _take_own_fields(request: ChatRequest, body: Json) -> None:
     if not isinstance(fields := body.get("mainstem"), dict):
         return

@@ -17,23 +17,18 @@ from ..format.known import Abridger
 from ..format.options import Options
 from ..format.records import ABORT, ATTEMPT_LABEL, WILL, has_direct_sender, is_attempt, number_of
 from ..format.results import tools_of
-from ..format.sizes import page_bytes_of
-from ..log.log import Log
-from ..log.pending import pending_runs
 from ..store.changes import json_of, offset_of, read_changes
 from ..store.chat import Chat
 from ..store.history import before_run, read_page
 from ..store.polls import Polls, Watch
 from ..store.run_streams import is_removed, stated_outcome
 from . import shutdown, sse
-from .answer_ids import Place
-from .compat import released
 from .errors import UNAVAILABLE, refuse
 from .file_routes import with_file_urls
 from .joining import chunks_of_message
 from .replay import Replay, View
 from .responses import NO_STORE, BrokenResponseError, Headers, KeepAlive, Reply, Request, json_reply, text_reply
-from .sse import EventId
+from .sse import EventId, id_in_events
 
 _MISSING = "The answer has expired or was not stored. Ask again."
 # A user message, the start and the end of its run, and two states.
@@ -43,14 +38,12 @@ _AG_UI_IDS = ("messageId", "parentMessageId", "toolCallId")
 _RESUMED_HEADERS = [(b"x-accel-buffering", b"no"), (b"x-content-type-options", b"nosniff")]
 
 
-async def resume(
-    place: Place, last: EventId | None, request_headers: Headers, view: View, *, replay_ended: bool
-) -> Reply:
+async def resume(chat: Chat, last: EventId | None, view: View) -> Reply:
     """Status 204 tells EventSource and the AI SDK that there is nothing to resume."""
     if last and last.number is None:
         return text_reply(204)
     try:
-        replay = await (_continue(place, last, view) if last else _find(place, replay_ended, view))
+        replay = await (_continue(chat, last, view) if last else _find(chat, view))
     except BrokenResponseError:
         return refuse(*UNAVAILABLE)
     if last and not replay:
@@ -59,27 +52,34 @@ async def resume(
         return refuse("ANSWER_NOT_FOUND", "The answer has failed before it began. Ask again.")
     if not replay or replay.is_empty or not replay.has_begun:
         return text_reply(204)
-    headers = [*replay.headers, (b"answer-id", place.answer_id.encode())]
+    headers = [*replay.headers, (b"answer-id", id_in_events(chat.name).encode())]
     keep_alive = KeepAlive(replay.after.line(), replay.has_events)
-    return _reply_with(headers, replay.chunks(sse.is_from_sdk(request_headers)), keep_alive)
+    return _reply_with(headers, replay.chunks(), keep_alive)
 
 
-async def reconnect(place: Place, request: Json) -> Reply:
+async def events(chat: Chat, run: str) -> Reply:
+    """Responds to a client of AG-UI whose run another process writes."""
+    if not (replay := await _continue(chat, EventId(id_in_events(chat.name), run, 0))):
+        return refuse("ANSWER_NOT_FOUND", _MISSING)
+    return _reply_with(replay.headers, replay.chunks(), KeepAlive(replay.after.line()))
+
+
+async def reconnect(chat: Chat, request: Json) -> Reply:
     """Responds to the client of AG-UI, which can only post, and needs a run from its start."""
     try:
-        replay = await _find(place, replay_ended=True)
+        replay = await _find(chat)
     except BrokenResponseError:
         return refuse(*UNAVAILABLE)
     if not replay or replay.format != "ag-ui":
         ids = {"threadId": request["threadId"], "runId": request["runId"]}
         texts = (sse.text_of("ag-ui", {"type": kind, **ids}) + b"\n\n" for kind in ("RUN_STARTED", "RUN_FINISHED"))
         return text_reply(200, b"".join(texts).decode(), content_type=b"text/event-stream")
-    stored = await place.chat.runs.read(replay.end_id.run)
+    stored = await chat.runs.read(replay.end_id.run)
     own = {event.get(key) for event in stored.joined() if isinstance(event, dict) for key in _AG_UI_IDS}
     messages = [one for one in request.get("messages") or () if isinstance(one, dict)]
     earlier = list(itertools.takewhile(lambda message: str(message.get("id")) not in own, messages))
     if stored.attempts > 1:
-        _, continued = await before_run(await place.chat.tail(_LAST_TURN_ENTRIES), replay.end_id.run)
+        _, continued = await before_run(await chat.tail(_LAST_TURN_ENTRIES), replay.end_id.run)
         earlier = _without_discarded(earlier, {call["toolCallId"] for call in tools_of(continued)})
 
     # The client would append the events to what it already has of the answer. A snapshot removes that.
@@ -94,12 +94,12 @@ async def reconnect(place: Place, request: Json) -> Reply:
     return _reply_with(replay.headers, chunks(), KeepAlive(replay.after.line()))
 
 
-async def records(place: Place, run: str, first: int, view: View = lambda record: record, has: str = "") -> Reply:
+async def records(chat: Chat, run: str, first: int, view: View = lambda record: record, has: str = "") -> Reply:
     """Responds to a tab that follows a run. It counts the messages of the stream, and so needs all of them.
 
     `has` is the parameter of this name. A value in another form is a parameter of the application.
     """
-    mainstem, name = place.chat.mainstem, place.chat.runs.name_of(run)
+    mainstem, name = chat.mainstem, chat.runs.name_of(run)
     deadline = time.monotonic() + _times.KNOWN_RUN_SECONDS
     while not (info := await mainstem.info(name)):
         if time.monotonic() >= deadline:
@@ -108,7 +108,7 @@ async def records(place: Place, run: str, first: int, view: View = lambda record
     match = re.fullmatch(r"([0-9]{1,15})\.([0-9]{1,15})", has)
     progress, is_exact = (int(match[1]), int(match[2])) if match else None, True
     if first and ATTEMPT_LABEL in info.labels:
-        first, is_exact = await _start_of(place, name, first, progress)
+        first, is_exact = await _start_of(chat, name, first, progress)
 
     def text_of(records: list[Any]) -> bytes:
         return b"".join(sse.text_of("ai-sdk", view(_public(record))) + b"\n\n" for record in records)
@@ -123,14 +123,14 @@ async def records(place: Place, run: str, first: int, view: View = lambda record
             return mainstem.read(name, offset=offset) if offset else mainstem.read(name, index=number)
 
         try:
-            async with aclosing(Polls.of(mainstem).read(place.chat.prefix, place.chat.options, source)) as batches:
+            async with aclosing(Polls.of(mainstem).read(chat.prefix, chat.options, source)) as batches:
                 async for batch in batches:
                     for index, record in enumerate(batch.messages, number):
                         if is_attempt(record) and (info.next_index or 0) <= index < first:
                             first, is_exact = index, False
                     unseen = batch.messages[max(first - number, 0) :]
                     if progress and not abridger and any(map(is_attempt, unseen)):
-                        abridger = await _abridger_at(place, name, max(first, number) if is_exact else 0)
+                        abridger = await _abridger_at(chat, name, max(first, number) if is_exact else 0)
                     number += len(batch.messages)
                     if batch.messages:
                         last, is_sent = batch.messages[-1], bool(unseen)
@@ -156,9 +156,9 @@ async def records(place: Place, run: str, first: int, view: View = lambda record
 # The sender gets the events of `Runs` before the store does. After a crash, its count can thus lie beyond
 # the next attempt, and stays too high. It then gets the last attempt, which replaces all that it has, unless its
 # `progress` fits. The result also says whether the tab has the messages before the start, and no others.
-async def _start_of(place: Place, name: str, first: int, progress: tuple[int, int] | None) -> tuple[int, bool]:
+async def _start_of(chat: Chat, name: str, first: int, progress: tuple[int, int] | None) -> tuple[int, bool]:
     attempts, index = {}, 0
-    async with aclosing(place.chat.mainstem.messages(name, live=False)) as messages:
+    async with aclosing(chat.mainstem.messages(name, live=False)) as messages:
         async for record in messages:
             if not index and not has_direct_sender(record):
                 return first, True
@@ -174,9 +174,9 @@ async def _start_of(place: Place, name: str, first: int, progress: tuple[int, in
 
 
 # Returns the abridger for a tab that has this number of messages.
-async def _abridger_at(place: Place, name: str, count: int) -> Abridger:
+async def _abridger_at(chat: Chat, name: str, count: int) -> Abridger:
     abridger = Abridger()
-    async with aclosing(place.chat.mainstem.messages(name, live=False)) as messages:
+    async with aclosing(chat.mainstem.messages(name, live=False)) as messages:
         for _ in range(count):
             abridger.note(await anext(messages, None))
     return abridger
@@ -203,51 +203,28 @@ def _reply_with(headers: Headers, chunks: AsyncGenerator[bytes, None], keep_aliv
     return Reply(200, [*headers, *_RESUMED_HEADERS, NO_STORE], chunks, keep_alive, "break")
 
 
-async def _continue(place: Place, last: EventId, view: View) -> Replay | None:
-    chat, seconds = place.chat, _times.KNOWN_RUN_SECONDS
-    if released.is_released(last.run):
-        return await released.open_answer(chat, last, seconds)
-    replay = await Replay(chat, chat.runs.name_of(last.run), last, view=view).open(seconds)
+async def _continue(chat: Chat, last: EventId, view: View | None = None) -> Replay | None:
+    replay = await Replay(chat, chat.runs.name_of(last.run), last, view=view).open(_times.KNOWN_RUN_SECONDS)
     if replay:
         await replay.wait_for_response()
     return replay
 
 
-async def _find(place: Place, replay_ended: bool, view: View | None = None) -> Replay | None:
-    chat = place.chat
+async def _find(chat: Chat, view: View | None = None) -> Replay | None:
     log = await chat.tail(_LAST_TURN_ENTRIES)
-    if id := place.run or next(reversed(pending_runs(log)), None):
-        return await _open_run(place, log, {"id": id}, replay_ended, view)
-    if old := await released.find_answer(chat, log):
-        start = EventId(place.answer_id, "", 0)
-        return await released.open_answer(chat, start) if replay_ended or not old.closed else None
-    return await _open_run(place, log, log.run, replay_ended, view) if log.run else None
-
-
-async def _open_run(place: Place, log: Log, run: Json, replay_ended: bool, view: View | None) -> Replay | None:
-    chat = place.chat
+    if not (run := log.run):
+        return None
     is_last, continued = await before_run(log, run["id"])
-    # A tab takes the answer for the last message of its chat.
-    is_current = place.run or is_last or run.get("unrecorded") or run is not log.run
-    # With `replays` false in the log, a run is only for the readers that come before its end.
-    is_served_after_end = replay_ended and is_current and run.get("replays", True)
+    # A tab takes the answer for the last message of its chat. With `replays` false in the log, a run is only for the
+    # readers that come before its end.
+    is_served_after_end = (is_last or run.get("unrecorded")) and run.get("replays", True)
     if not is_served_after_end and not await chat.runs.is_open(run["id"]):
         return None
     earlier = chunks_of_message(continued) if continued else []
-    start = EventId(place.answer_id, run["id"], 0)
-    replay = Replay(chat, chat.runs.name_of(run["id"]), start, earlier, view)
-    if not await replay.open(_times.KNOWN_RUN_SECONDS if place.run else 0):
-        return None
-    await replay.wait_for_response()
-    if replay.has_begun or place.run:
-        return replay
-    # A later request can have taken the place of this one, or the earlier answer goes on after its refusal.
-    latest = await chat.state()
-    ids = pending_runs(latest)
-    other = {"id": ids[-1]} if ids else latest.run
-    is_other = other.get("id") not in (None, run["id"])
-    if is_other and (other["id"] != log.run.get("id") or await chat.runs.is_open(other["id"])):
-        return await _open_run(place, latest, other, replay_ended, view)
+    start = EventId(id_in_events(chat.name), run["id"], 0)
+    replay = await Replay(chat, chat.runs.name_of(run["id"]), start, earlier, view).open()
+    if replay:
+        await replay.wait_for_response()
     return replay
 
 
@@ -257,7 +234,7 @@ async def poll(work: Coroutine[Any, Any, Reply], request: Request) -> Reply:
 
 
 async def page_or_changes(chat: Chat, request: Request) -> Reply:
-    size = page_bytes_of(chat.options)
+    size = chat.options.max_context_bytes
     if "before" in request.query:
         page, _ = await read_page(chat, request.query["before"], size=size)
         return json_reply(with_file_urls(json_of(page), request))

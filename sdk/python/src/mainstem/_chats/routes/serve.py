@@ -28,15 +28,13 @@ from ..store.listing import Lister
 from ..store.polls import Polls, Watch
 from . import resume
 from .ag_ui import is_ag_ui
-from .answer_ids import Place, has_event, id_in_events
-from .compat import released
 from .errors import refuse, reply_to_error, wrong_method
 from .file_routes import serve_file, with_file_url
 from .naming import name_in
-from .responses import BrokenResponseError, Headers, Reply, Request, header, json_reply
-from .sse import EventId
+from .responses import BrokenResponseError, Reply, Request, header, json_reply
+from .sse import EventId, id_in_events
 
-FOREIGN_EVENT = "Last-Event-ID is not from this answer. Send the ID of one of its events."
+_FOREIGN_EVENT = "Last-Event-ID is not from this answer. Send the ID of one of its events."
 _PATCH_BYTES_MAX = 64 * 1024
 # The position of a list has a mark for each of the first chats. With this number, a URL stays below the 2,048
 # characters of some servers.
@@ -44,15 +42,10 @@ _MARKED_CHATS_MAX = 300
 _MARK_LENGTH = 6
 
 
-async def serve(
-    chat: Chat, request: Request, runs: LocalRuns, *, answer_id: str = "", replay_ended: bool = True
-) -> Reply:
-    """Responds to a request at `API/ID/stream`. A failure of the store becomes a status.
-
-    `answer_id` is the ID in the path, which can name a run. Default: the last segment of the name of the chat.
-    """
+async def serve(chat: Chat, request: Request, runs: LocalRuns) -> Reply:
+    """Responds to a request at `API/ID/stream`. A failure of the store becomes a status."""
     try:
-        reply = await _serve(Place(chat, answer_id or id_in_events(chat)), request, runs, replay_ended)
+        reply = await _serve(chat, request, runs)
     except MainstemError as error:
         reply = reply_to_error(error, request.path)
     reply = for_method(reply, request)
@@ -83,48 +76,38 @@ def for_method(reply: Reply, request: Request) -> Reply:
     return replace(reply, body=b"") if request.method == "HEAD" and isinstance(reply.body, bytes) else reply
 
 
-def asks_for_page(chat: Chat, request: Request) -> bool:
-    return chat.options.history and request.method == "GET" and not {"after", "before"}.isdisjoint(request.query)
-
-
-def stopped_header(has_reached: bool) -> Headers:
-    return [(b"answer-stopped", b"true" if has_reached else b"false")]
-
-
-async def _serve(place: Place, request: Request, runs: LocalRuns, replay_ended: bool) -> Reply:
-    chat = place.chat
-    query = request.query if chat.options.history else {}
+async def _serve(chat: Chat, request: Request, runs: LocalRuns) -> Reply:
+    query = request.query
     if FILE_PARAMETER in query:
         return await serve_file(chat, request)
     last_text = header(request.headers, b"last-event-id")
     last = EventId.parse(last_text)
-    if last_text and not (last and has_event(place.answer_id, last)):
-        return refuse("INVALID_REQUEST", FOREIGN_EVENT)
+    if last_text and not (last and last.answer == id_in_events(chat.name)):
+        return refuse("INVALID_REQUEST", _FOREIGN_EVENT)
     if request.method == "DELETE":
-        id = query.get("answer") or place.run or None
-        has_reached = await runs.stop(chat, id, _times.LOCAL_RUN_SECONDS) or await released.stop_answer(chat)
-        return Reply(204, stopped_header(has_reached))
-    if request.method == "PATCH" and chat.options.history:
+        has_reached = await runs.stop(chat, query.get("answer") or None, _times.LOCAL_RUN_SECONDS)
+        return Reply(204, [(b"answer-stopped", b"true" if has_reached else b"false")])
+    if request.method == "PATCH":
         return await _patch_chat(chat, request, runs)
     if request.method not in ("GET", "POST"):
         return wrong_method("GET, POST, PATCH, DELETE")
 
     if not last:
         await runs.settle(chat, _times.LOCAL_RUN_SECONDS)
-    if asks_for_page(chat, request):
+    if request.method == "GET" and not {"after", "before"}.isdisjoint(query):
         return await resume.poll(resume.page_or_changes(chat, request), request)
     if request.method == "POST":
         body = await request.json(chat.options.max_body_bytes)
         if not is_ag_ui(body):
             raise InvalidRequestError("The body is not the input of AG-UI. Use GET to resume an answer.")
-        return await resume.reconnect(place, body)
+        return await resume.reconnect(chat, body)
     view = partial(with_file_url, request=request)
     if "answer" not in query:
-        return await resume.resume(place, last, request.headers, view, replay_ended=replay_ended)
+        return await resume.resume(chat, last, view)
     if not re.fullmatch("[0-9]{1,15}", query.get("from", "0")):
         raise InvalidRequestError("from is invalid. Pass the number of received events.")
     first = int(query.get("from", "0"))
-    return await resume.records(place, query["answer"], first, view, query.get("has", ""))
+    return await resume.records(chat, query["answer"], first, view, query.get("has", ""))
 
 
 # EventSource gives up after another status than 200, but reconnects after a break. Other clients see a failure too.

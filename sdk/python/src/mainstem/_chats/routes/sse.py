@@ -1,6 +1,5 @@
 """Server-sent events: their IDs, their text, and the events that end an interrupted answer."""
 
-import json
 import re
 from dataclasses import dataclass
 from typing import Any, Literal
@@ -8,7 +7,7 @@ from typing import Any, Literal
 from ..._messages import encode
 from ..format.records import WILL, Format
 from ..format.refusals import STALE_TEXT
-from .responses import BrokenResponseError, Headers, header
+from .responses import BrokenResponseError
 
 # A stale run was refused by the log.
 Interruption = Literal["stopped", "incomplete", "stale"]
@@ -30,8 +29,6 @@ _CLOSING: dict[tuple[Format, Interruption], bytes] = {
     ("ag-ui", "stopped"): b'data: {"type":"RUN_ERROR","message":"The answer was stopped.","code":"stopped"}',
     ("ag-ui", "incomplete"): b'data: {"type":"RUN_ERROR","message":"The answer is incomplete.","code":"incomplete"}',
 }
-# An event in the format of OpenAI or Anthropic.
-_MODEL_EVENT = re.compile(rb'"choices":\s*\[|"type":\s*"(response\.|content_block_|message_(start|delta)"|ping")')
 
 
 @dataclass(frozen=True)
@@ -54,6 +51,12 @@ class EventId:
         return f"id: {self.answer}.{self.run}.{'end' if self.number is None else self.number}".encode()
 
 
+def id_in_events(name: str) -> str:
+    """Returns the ID of a chat for the IDs of its events. That is the last segment of its name, if it can be."""
+    segment = name.rpartition("/")[2]
+    return segment if re.fullmatch(ANSWER_ID, segment) else "chat"
+
+
 def with_id(event: bytes, id: EventId) -> bytes:
     return b"%b\n%b\n\n" % (event, id.line())
 
@@ -70,21 +73,11 @@ def text_of(format: Format, record: Any, message: bytes | None = None) -> bytes:
     return b"event: steering-message\ndata: " + encode(record)
 
 
-def is_from_sdk(headers: Headers) -> bool:
-    """Reports whether the package of OpenAI or Anthropic has sent a request."""
-    return bool(re.match(r"(Async)?(Azure)?(OpenAI|Anthropic)", header(headers, b"user-agent")))
-
-
-def closing_event(format: Format, interruption: Interruption, last: bytes, end: EventId, is_for_sdk: bool) -> bytes:
+def closing_event(format: Format, interruption: Interruption, last: bytes, end: EventId) -> bytes:
     """Returns the end of an interrupted answer. A raw body has no place for it, so its response breaks on a failure."""
     id_line = end.line()
     if interruption == "stale" and format != "ai-sdk":
         interruption = "stopped"
-    # The client of OpenAI takes all data without an error for a chunk. That of Anthropic skips unknown events.
-    if format == "sse" and (is_for_sdk or _MODEL_EVENT.search(last)):
-        text = "The answer was stopped." if interruption == "stopped" else "The answer is incomplete."
-        own, error = json.dumps({"error": text}), json.dumps({"type": "error", "error": {"message": text}})
-        return f"event: {interruption}\ndata: {own}\n\nevent: error\ndata: {error}\n".encode() + id_line + b"\n\n"
     # Many handlers report an exception and raise it again. The client of AG-UI rejects each event after RUN_ERROR.
     if format == "ag-ui" and re.search(rb'"type":\s*"RUN_ERROR"', last):
         return b"%b\n\n" % id_line

@@ -18,10 +18,10 @@ class LocalRuns:
     def of(self, chat: Chat) -> list[Run]:
         return self._runs.get(chat.name, [])
 
-    def around(self, run: Run) -> tuple[list[Run], list[Run]]:
-        """Returns the earlier and the later runs of the same chat."""
+    def before(self, run: Run) -> list[Run]:
+        """Returns the earlier runs of the same chat."""
         runs = self.of(run.turn.chat)
-        return runs[: runs.index(run)], runs[runs.index(run) + 1 :]
+        return runs[: runs.index(run)]
 
     def add(self, run: Run) -> None:
         self._runs.setdefault(run.turn.chat.name, []).append(run)

@@ -11,22 +11,19 @@ from ..._tasks import both
 from ...errors import MainstemError
 from ...errors import PermissionError as DeniedError
 from ..format.fields import Json, type_of
-from ..format.own_messages import Digests, Section, digests_of, notes_and_cuts_of, record_of, sections_of
+from ..format.own_messages import Digests, Section, digests_of, record_of, sections_of
 from ..format.records import Format
 from ..format.results import OPEN_STATES, tools_of
 from ..format.seams import join_seams, split_seams, with_open_seam
-from ..log.tree import last_nodes
 from ..store.files import file_of
 from ..store.hidden_notes import add_hidden, add_hidden_file, read_hidden
-from ..store.journal import warn_of_refusal
+from ..store.journal import remedy_for
 from ..store.logger import logger
 from .run import Run
 
 # Larger messages are a file of the chat, so that no reader of the history has to load them.
 _INLINE_BYTES_MAX = 32 * 1024
 _CONCURRENT_READS = 16
-# The log can have messages that a browser lacks, such as system notes.
-_SPARE_MESSAGES = 16
 
 
 @dataclass(frozen=True)
@@ -57,7 +54,6 @@ class Memory:
         turn = self._turn = run.turn
         self._from_store = run.from_store
         self._framework, self._has_secret = framework, has_secret
-        self._can_hide = True
         calls = [call for message in turn.stored_prompt[-1:] for call in tools_of(message)]
         open_ids = [call["toolCallId"] for call in calls if call.get("state") in OPEN_STATES]
         self.is_exact = True
@@ -93,7 +89,7 @@ class Memory:
 
     async def history(self, messages: list[Json], can_take: CanTake | None) -> list[Step]:
         """Divides messages of `Turn.prompt` into steps."""
-        turn, notes = self._turn, await self._stored_notes(messages)
+        turn, notes = self._turn, {**self._turn.stored_notes}
         notes[turn.message_id] = [*notes.get(turn.message_id, ()), *turn.notes]
         # The steps of the earlier attempts can all be hidden.
         if turn.notes and all(_answer_of(one, notes) != turn.message_id for one in messages):
@@ -140,14 +136,12 @@ class Memory:
 
     async def _record_of(self, fields: Json, messages: Messages) -> Json | None:
         chat = self._turn.chat
-        if not chat.options.history:
-            return None
         # The messages can have any object of the application, and the answer does not need them.
         try:
             # The note of a response has its ID and the edits of the history, on which later notes depend.
             content = await self._store(messages() if callable(messages) else messages, is_spare="result" in fields)
         except Exception as error:
-            logger.warning("Later turns of %s get a step only as the browser has it. %s", chat.name, error)
+            logger.warning("Later turns of %s get a step only as the browser has it. %s", chat.name, remedy_for(error))
             return None
         self._index += 1
         return record_of({"framework": self._framework, **fields, **content, "index": self._index - 1})
@@ -156,34 +150,13 @@ class Memory:
     async def _store(self, messages: list[Any], *, is_spare: bool) -> Json:
         chat, data = self._turn.chat, encode(messages)
         is_large = len(data) > _INLINE_BYTES_MAX
-        if self._can_hide and any(map(self._has_secret, messages)):
-            try:
-                hiding = add_hidden_file(chat, data, is_spare=is_spare) if is_large else add_hidden(chat, messages)
-                # Version 0.4.0 converts the parts of such a note.
-                return {"messages": None, **await self._from_store(hiding, is_optional=True)}
-            except DeniedError:
-                # A server with the credential of a user can hide nothing from this user.
-                self._can_hide = False
-                warn_of_refusal()
+        if any(map(self._has_secret, messages)):
+            hiding = add_hidden_file(chat, data, is_spare=is_spare) if is_large else add_hidden(chat, messages)
+            return {"messages": None, **await self._from_store(hiding, is_optional=True)}
         if not is_large:
             return {"messages": decode(data)}
         adding = chat.files.add(data, "application/json", is_spare=is_spare)
         return {"file": await self._from_store(adding, is_optional=True), "size": len(data)}
-
-    async def _stored_notes(self, messages: list[Json]) -> dict[str, list[Json]]:
-        turn = self._turn
-        has_answer = any(one["role"] == "assistant" and _answer_of(one, {turn.id: []}) != turn.id for one in messages)
-        if not (has_answer and turn.chat.options.history):
-            return {}
-        if turn.stored_notes is not None:
-            return {**turn.stored_notes}
-        try:
-            log = await self._from_store(turn.chat.tail(), is_optional=True)
-            nodes = await self._from_store(last_nodes(log, len(messages) + _SPARE_MESSAGES), is_optional=True)
-        except MainstemError as error:
-            logger.warning("The model of %s gets the earlier turns as the browser has them. %s", turn.chat.name, error)
-            return {}
-        return {node.id: notes_and_cuts_of(node.steps) for node in reversed(nodes)}
 
     async def _steps_of(self, sections: list[Section], can_take: CanTake | None) -> list[Step]:
         notes = [note for section in reversed(sections) for note in _notes_in(section)]
@@ -222,8 +195,10 @@ class Memory:
             async with slots:
                 try:
                     return await self._from_store(files.data_of(key))
-                except DeniedError:
-                    warn_of_refusal()
+                except DeniedError as error:
+                    logger.warning(
+                        "The model of %s gets a step as the browser has it. %s", self._turn.chat.name, remedy_for(error)
+                    )
                     return None
 
         return dict(zip(wanted, await asyncio.gather(*map(read, wanted)), strict=True))
@@ -233,7 +208,7 @@ class Memory:
         try:
             return await self._from_store(read_hidden(chat, notes), is_optional=True) if notes else {}
         except MainstemError as error:
-            logger.warning("The model of %s gets some steps as the browser has them. %s", chat.name, error)
+            logger.warning("The model of %s gets some steps as the browser has them. %s", chat.name, remedy_for(error))
             return {}
 
     # Another version of the framework can have written the messages.

@@ -1,8 +1,8 @@
-"""Calls the model of an application for a run, in a route or in a job.
+"""Calls the model of an application for a run.
 
-An async model runs in the event loop of its run. A stop sets `ModelCall.ended`, and `_pull` then cancels the model.
-Another one runs in a thread. It ends at its next value, or earlier if it asks `ModelRun`. It can hang, so nothing
-waits long for this thread after the run.
+An async model runs in the event loop of its run. A stop sets `ModelCall.ended`, and `_pull` then cancels the model
+as soon as no tool is running. Another one runs in a thread. It ends at its next value, or earlier if it asks
+`ModelRun`. It can hang, so nothing waits long for this thread after the run.
 
 Each entrance reaches an async model through `_pull`, which also owns its connections to databases.
 """
@@ -15,7 +15,6 @@ from collections.abc import AsyncIterable, Awaitable, Callable, Collection, Coro
 from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from contextvars import copy_context
-from dataclasses import dataclass
 from functools import partial
 from typing import Any, Literal, Protocol, TypeVar, cast
 
@@ -66,16 +65,6 @@ class Sender(Protocol):
     def end(self, interruption: Literal["incomplete"] | None) -> None: ...
 
 
-@dataclass(frozen=True)
-class Given:
-    """The model for values that exist already."""
-
-    source: Source
-
-    def __call__(self, _: object) -> Source:
-        return self.source
-
-
 class ModelRun:
     """The argument of a model.
 
@@ -92,7 +81,7 @@ class ModelRun:
         """The ID of the message that this run writes or continues."""
         self.body: Json = call.body
         """The body of the request. It includes the fields that the browser has added, such as a chosen model. Check
-        them like any other input. In a job, `body` has no messages.
+        them like any other input. In a later attempt or a task, `body` has no messages.
         """
         self.messages: list[Message] = cast(list[Message], turn.prompt)
         """The messages for the LLM. They normally end with the new user message. If the run continues an answer, for
@@ -123,8 +112,8 @@ class ModelRun:
     def is_stopped(self) -> bool:
         """Is true once the answer has ended, so that further values are lost.
 
-        A model in a thread should check it before each tool, because nothing else stops the model between two
-        values:
+        A stop [lets a started tool finish](chat-behaviour.md#a-stop-while-a-tool-runs), and ends your own loop at its
+        next value. So check it before each tool:
 
         ```python
         def model(run):
@@ -570,7 +559,7 @@ class ModelCall:
 
     async def _pull(self, source: Any) -> None:
         run = self.run
-        may_finish = run.turn.chat.options.finish_tools and run.is_active
+        may_finish = run.is_active
 
         def waits_for_tools() -> bool:
             return may_finish and run.outcome == "stopped" and bool(run.tools.running)
@@ -590,7 +579,8 @@ class ModelCall:
         try:
             values = source if isinstance(source, AsyncIterable) else _awaited(source)
             async with managed_databases():
-                await pull(values, take, self.ended, lambda: self._is_due, waits_for_tools)
+                limit = run.turn.chat.options.silence_seconds or None
+                await pull(values, take, self.ended, lambda: self._is_due, waits_for_tools, limit)
         finally:
             # After an early stop, nothing has awaited it.
             if inspect.iscoroutine(source):
@@ -630,8 +620,6 @@ def check_model(model: object) -> None:
 
 # Any other function can block before it returns its source, as the blocking clients of providers do.
 def _is_async_model(model: object) -> bool:
-    if isinstance(model, Given):
-        return _is_async(model.source)
     functions = model, type(model).__call__
     return any(inspect.isasyncgenfunction(one) or inspect.iscoroutinefunction(one) for one in functions)
 

@@ -19,14 +19,14 @@ MESSAGE_OVERHEAD = 128
 class Recording:
     """Unlike a `Writer`, it takes messages before its stream exists, and raises no error."""
 
-    def __init__(self, has_history: bool, *, collects: bool = True) -> None:
-        """With `collects`, the messages wait for further ones, because the user gets them in another way."""
+    def __init__(self, *, serves_sender: bool = True) -> None:
+        """With `serves_sender`, the messages wait for further ones, and the stream has no events of others."""
         self.writer: InnerWriter | None = None
-        self.events = Events() if has_history else None
+        self.events = Events() if serves_sender else None
         """The events for the log. They are whole, also if the stream is not."""
         self.is_given_up = False
         """The stream gets no further events."""
-        self._collects = collects
+        self._collects = serves_sender
         self._queue: list[bytes] = []
         self._queue_has_effect = False
         # The memory of the messages since the stream last had all.

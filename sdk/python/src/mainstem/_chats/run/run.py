@@ -52,8 +52,6 @@ class State(enum.Enum):
     """Another run goes first. The log has the user message. An approval waits without an entry."""
     RUNNING = "running"
     """The log has the run, and the model runs."""
-    UNLOGGED = "unlogged"
-    """The model runs before the log has the run. Only the older requests of compat/unlogged.py get here."""
     ENDING = "ending"
     """The model has ended or was stopped, and the end is on its way into the log."""
     ENDED = "ended"
@@ -65,9 +63,8 @@ class State(enum.Enum):
 # Unlike in JavaScript, ENDING can follow ENTERING and WAITING, because a stopped request takes its place in the log in
 # a task that outlasts these states.
 _TRANSITIONS = {
-    State.ENTERING: (State.WAITING, State.RUNNING, State.UNLOGGED, State.ENDING, State.REFUSED),
+    State.ENTERING: (State.WAITING, State.RUNNING, State.ENDING, State.REFUSED),
     State.WAITING: (State.RUNNING, State.ENDING, State.REFUSED),
-    State.UNLOGGED: (State.RUNNING, State.ENDING),
     State.RUNNING: (State.ENDING,),
     State.ENDING: (State.ENDED,),
 }
@@ -78,7 +75,7 @@ class Register(Protocol):
 
     def add(self, run: "Run") -> None: ...
 
-    def around(self, run: "Run") -> tuple[list["Run"], list["Run"]]: ...
+    def before(self, run: "Run") -> list["Run"]: ...
 
 
 class Run:
@@ -107,7 +104,7 @@ class Run:
         """The run has failed, because its model has sent nothing for `silence_seconds`."""
         self.steering = Steering(turn.chat, turn.id)
         self.tools = Tools()
-        self.recording = Recording(turn.chat.options.history)
+        self.recording = Recording()
         self._heard_at = 0.0
         # The waits of the model that are no silence, and since when it has any.
         self._holds, self._held_at = 0, 0.0
@@ -121,7 +118,7 @@ class Run:
     @property
     def is_active(self) -> bool:
         """The model runs, or will run."""
-        return self.state in (State.ENTERING, State.WAITING, State.RUNNING, State.UNLOGGED)
+        return self.state in (State.ENTERING, State.WAITING, State.RUNNING)
 
     @property
     def is_stored(self) -> bool:
@@ -355,24 +352,19 @@ class Run:
         return max(patience_of(self.turn.chat), _times.ENTRY_SECONDS if is_only_try else 0)
 
     async def _enter(self) -> None:
-        if not await self._try_to_enter():
-            self.refuse("unavailable")
-
-    # Returns False after a failure of the store.
-    async def _try_to_enter(self) -> bool:
         try:
-            _, log = await both(self._create_stream(), self.turn.read())
+            _, log = await both(self._create_stream(), self.turn.chat.tail())
             if self.recording.writer:
                 await self._enter_log(log)
             elif self.turn.preceded_by:
                 await self._yield_to_first()
         except Exception as error:  # The token function of the application can raise anything.
-            if not is_blocked(error):
+            if is_blocked(error):
+                self.cause = error
+                self.refuse("blocked")
+            else:
                 self._fail(error)
-                return False
-            self.cause = error
-            self.refuse("blocked")
-        return True
+                self.refuse("unavailable")
 
     async def _enter_log(self, log: Log | None) -> None:
         turn = self.turn
@@ -432,17 +424,11 @@ class Run:
 
     # Reports whether this process has any.
     async def _let_earlier_runs_write(self) -> bool:
-        earlier = self._earlier_runs()
+        earlier = self._local.before(self)
         for other in earlier:
-            await self._let_write(other)
+            if not other.is_active:
+                await asyncio.wait([other.task], timeout=_times.SETTLE_SECONDS)
         return bool(earlier)
-
-    def _earlier_runs(self) -> list["Run"]:
-        return self._local.around(self)[0]
-
-    async def _let_write(self, other: "Run") -> None:
-        if not other.is_active:
-            await asyncio.wait([other.task], timeout=_times.SETTLE_SECONDS)
 
     def _on_abort(self, writer: InnerWriter) -> None:
         error = writer.error
@@ -489,7 +475,7 @@ class Run:
     # Renews the log, which a long answer would outlast. A run whose writer has failed also looks for its stop here.
     async def _watch(self) -> None:
         chat = self.turn.chat
-        renew_seconds = min(chat.options.log_ttl_seconds or math.inf, _times.RENEWAL_SECONDS_MAX) / 4
+        renew_seconds = min(chat.options.history_ttl_seconds or math.inf, _times.RENEWAL_SECONDS_MAX) / 4
         renewed_at = time.monotonic()
         while True:
             await asyncio.sleep(min(_times.WATCH_SECONDS, renew_seconds))
@@ -503,15 +489,13 @@ class Run:
 
     def _fail(self, cause: object) -> None:
         if not self.cause:
-            effect = "cannot begin" if self._awaits_log() else "continues, but cannot be resumed"
+            awaits_log = self.state in (State.ENTERING, State.WAITING)
+            effect = "cannot begin" if awaits_log else "continues, but cannot be resumed"
             # An attempt knows only at its end what the failure means.
             if not self.attempt:
                 logger.error("The answer %s %s. %s", self.turn.chat.name, effect, cause)
             self.cause = cause
             self.notify()
-
-    def _awaits_log(self) -> bool:
-        return self.state in (State.ENTERING, State.WAITING)
 
     def _cancel_entering(self) -> None:
         if self._entering:

@@ -1,7 +1,7 @@
 """The user messages that enter a running answer, with `overlap="steer"`."""
 
 from ..format.fields import Json
-from ..format.input.readable import with_content
+from ..format.input.readable import readable_message
 from ..log.tree import waiting_messages
 from ..store.chat import Chat
 
@@ -26,7 +26,8 @@ class Steering:
         pairs, room = [], self._room
         for message in await waiting_messages(log):
             if message["id"] in ids and not room.is_exceeded:
-                [whole] = map(with_content, await self._chat.files.inline([message], room))
+                [inlined] = await self._chat.files.inline([message], room)
+                whole = readable_message(inlined, self._chat.options.common_files)
                 # With its own answer, a user message gets all its files.
                 pairs += [] if room.is_exceeded else [(message, whole)]
         # A concurrent call can have been first.

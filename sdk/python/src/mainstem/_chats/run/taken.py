@@ -24,7 +24,6 @@ class Taken:
     """The ID of the message that the run writes, unless it is that of the run."""
     waits: bool
     """The log can have the request as a waiting one. Otherwise it has the run."""
-    reads_context: bool
     has_started: bool
     """A model has been called."""
     held: set[str]

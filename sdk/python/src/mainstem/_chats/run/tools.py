@@ -33,10 +33,7 @@ class Tools:
 
     def add(self, event: Json) -> list[Json]:
         """Takes an event of an active run, and returns it with the message that precedes it."""
-        # A job without a declared format yields any JSON value.
-        if not type_of(event):
-            return [event]
-        id = _id_of(event)
+        id = str(event.get("toolCallId"))
         if type_of(event) in CALLS and not event.get("providerExecuted") and id not in self.running:
             if not self.running:
                 self.results = {}
@@ -47,13 +44,8 @@ class Tools:
 
     def add_late(self, event: Json) -> None:
         """Takes an event that the stream may not get."""
-        id = _id_of(event)
+        id = str(event.get("toolCallId"))
         if id in self.running and (is_result(event) or type_of(event) == "tool-approval-request"):
             self.running.remove(id)
             if is_result(event):
                 self.results[id] = event
-
-
-# A job without a declared format has strings in place of events.
-def _id_of(event: object) -> str:
-    return str(event.get("toolCallId")) if isinstance(event, dict) else ""

@@ -1,11 +1,9 @@
 """The changes that one request makes in the log: its messages with the start of its run, and the end of this run."""
 
-import copy
 import dataclasses
 import enum
 import secrets
 import time
-import weakref
 from collections.abc import Awaitable, Callable
 from typing import Literal, TypeVar
 
@@ -18,30 +16,24 @@ from ..format.events import Events
 from ..format.fields import Json, present, type_of
 from ..format.file_parts import files_of
 from ..format.formats import chunks_of_events
-from ..format.input.readable import with_content
+from ..format.input.readable import readable_message
 from ..format.messages import settle_earlier_tools
 from ..format.prompts import prompt_of
 from ..format.records import ABORT, WILL, Format
 from ..format.request import ChatRequest
-from ..format.results import approved_of, tools_of
-from ..format.sizes import page_bytes_of
 from ..log.log import Log
-from ..log.pending import forget_pending_runs
 from ..log.placement import RECENT_MESSAGES, Placement, find_run, place
-from ..log.tree import add_waiting, check_room_to_wait, drop_waiting, last_end, nodes_from, recent_nodes, take_waiting
+from ..log.tree import add_waiting, check_room_to_wait, drop_waiting, last_end, recent_nodes, take_waiting
 from ..store.chat import Chat
-from ..store.context import Context, opening_of, with_stored_parts
+from ..store.context import Context, opening_of
 from ..store.continuation import place_unfinished
 from ..store.files import Loaded, with_files
-from ..store.history import add_messages, behind_approval, page_of
-from ..store.logger import logger
+from ..store.history import add_messages, behind_approval
 from ..store.run_streams import add_end
 from .taken import Taken
 
 T = TypeVar("T")
 
-# The clients that have got the warning about an approval.
-_warned: weakref.WeakSet[object] = weakref.WeakSet()
 
 # running     the log has the run
 # waiting     the user message or the approval follows another run
@@ -67,22 +59,14 @@ class _ToolsRunningError(Exception):
 
 class Turn:
     def __init__(self, chat: Chat, request: ChatRequest, format: Format) -> None:
-        if request.context:
-            chat = copy.copy(chat)
-            chat.options = dataclasses.replace(chat.options, context=request.context)
         self.id = request.answer_id or secrets.token_hex(8)
         self.chat = chat
-        self.trusts_browser = chat.options.trusts_browser
-        """A browser can have written any message of the context."""
         self.request = request
         self.format = format
         self.overlap = chat.options.overlap if request.is_new_user_message else "replace"
         """What the request does to a running answer."""
-        is_ordered = self.overlap != "replace" or chat.options.context == "store" or request.has_approval
-        self.needs_log = chat.options.history and (is_ordered or bool(request.answer_id))
-        """The model may start only when the log has the request. This holds for each request of the hook."""
         self.context: list[Json] | None = None
-        """The messages for the model, if they come from the store."""
+        """The messages for the model, once the log has the request."""
         self.preceded_by: Literal["stop", "request"] | None = None
         """What has created the stream before this request, whose tab has chosen the ID."""
         self.earlier_answer: list[Json] = []
@@ -102,8 +86,6 @@ class Turn:
         self._log: Log | None = None
         self._has_created_log = False
         self._idle_since: float | None = None
-        # The fields of the state before the messages of the request.
-        self._before: Json = {}
 
     @property
     def is_logged(self) -> bool:
@@ -144,14 +126,15 @@ class Turn:
         return messages[-1] if messages and messages[-1]["role"] == "assistant" else None
 
     @property
-    def stored_notes(self) -> dict[str, list[Json]] | None:
-        """The own messages of a framework by the ID of their answer, if the context has come from the store."""
-        return self._window.own if self._window else None
+    def stored_notes(self) -> dict[str, list[Json]]:
+        """The own messages of a framework by the ID of their answer."""
+        return self._window.own if self._window else {}
 
     @property
     def prompt(self) -> list[Json]:
         """The messages for the model. They have the files that `load_files` has read."""
-        return [*map(with_content, with_files(self.stored_prompt, self._files, self.chat.files.room()))]
+        messages = with_files(self.stored_prompt, self._files, self.chat.files.room())
+        return [readable_message(message, self.chat.options.common_files) for message in messages]
 
     @property
     def stored_prompt(self) -> list[Json]:
@@ -199,12 +182,6 @@ class Turn:
             return None
         return writer
 
-    async def read(self) -> Log:
-        """Returns the log for `enter`."""
-        if self.taken and not (self.taken.waits or self.taken.reads_context):
-            return Log(self.chat.mainstem, self.chat.log_name, None)
-        return await self.chat.tail()
-
     def take_over(self, taken: Taken) -> None:
         """Continues the turn of another process, with which the log has the run or the waiting user message."""
         self.id, self.taken = taken.id, taken
@@ -215,7 +192,7 @@ class Turn:
         """Tries to enter the log. The stream of the run must exist, because readers take a missing one for lost."""
         taken = self.taken
         entrance = "running" if taken and not taken.waits else await self._enter(log)
-        if taken and taken.reads_context and entrance == "running":
+        if taken and entrance == "running":
             await self._read_context(self._log or log or await self.chat.tail())
             # A request of AG-UI does not name the answer that it continues.
             if self.context and (continued := self.continued):
@@ -256,7 +233,7 @@ class Turn:
                 return "repeated"
             is_idle = await chat.runs.end(log)
             if request.is_new_user_message and (not is_idle or log.waiting):
-                await check_room_to_wait(log, request.messages[-1], page_bytes_of(chat.options))
+                await check_room_to_wait(log, request.messages[-1], chat.options.max_context_bytes)
                 await add_messages(chat, log, request.messages[-1:])
                 return "running"
             placement = await self._place(log) if is_idle else "stale"
@@ -278,7 +255,7 @@ class Turn:
 
         async def edit(log: Log) -> None:
             if log.run.get("id") == self.id:
-                await add_own_end(log, self.id, events, outcome)
+                await _add_own_end(log, self.id, events, outcome)
 
         await self.change(edit, None if reads_log else self._log)
 
@@ -295,25 +272,6 @@ class Turn:
         if self._has_created_log and (log := await chat.state()).offset and log.run.get("id") in (None, self.id):
             await log.delete()
         await chat.mainstem.delete(chat.runs.name_of(self.id))
-
-    async def take_back(self) -> None:
-        """Removes a request that gets no answer from the history, so that no later model gets it.
-
-        An approval becomes open again.
-        """
-
-        async def edit(log: Log) -> None:
-            if log.run.get("id") == self.id:
-                # A title without a message is from a rename.
-                title = (self._before if "message" in log.state.get("title", {}) else log.state).get("title")
-                log.state.update(self._before, title=title, run=present({**log.run, "entry": None}))
-
-        await self.change(edit)
-        # A visitor whom the application refuses must not fill the store.
-        if self._has_created_log:
-            log = await self.chat.state()
-            if log.run.get("id") == self.id and log.head is None and not log.waiting:
-                await log.delete()
 
     async def change(self, edit: Callable[[Log], Awaitable[T]], log: Log | None = None) -> T | Literal["deleted"]:
         """Like `Chat.change`, but it does not bring back a deleted chat."""
@@ -332,21 +290,14 @@ class Turn:
 
     async def add_start(self, log: Log) -> None:
         """Adds the start of the run, and finds the messages for its model."""
-        if self.chat.options.context == "store" and not self.context:
+        if not self.context:
             await self._read_context(log)
-        run: Json = {"id": self.id}
-        if self.chat.options.history:
-            await opening_of(log)
-            if not self._window:
-                await self._relate_browser(log)
-            start: Json = {"type": "run", "id": self.id, "format": self.format, "continues": self.request.continues}
-            if self.request.context and self.request.trigger == "regenerate-message" and self.format == "ai-sdk":
-                start["isVersion"] = True
-            run["entry"] = log.extend({**start, "window": self._window and self._window.start})
-        else:
-            run["unrecorded"] = True
-        log.state["run"] = run
-        forget_pending_runs(log)
+        await opening_of(log)
+        start: Json = {"type": "run", "id": self.id, "format": self.format, "continues": self.request.continues}
+        if self.request.context and self.request.trigger == "regenerate-message" and self.format == "ai-sdk":
+            start["isVersion"] = True
+        entry = log.extend({**start, "window": self._window and self._window.start})
+        log.state["run"] = {"id": self.id, "entry": entry}
 
     def _has_found_chat(self) -> bool:
         return bool(self._log and self._log.has_chat)
@@ -355,20 +306,14 @@ class Turn:
         return log.run.get("id") != self.id
 
     async def _add_request(self, log: Log) -> Entrance:
-        if self.chat.options.history:
-            if (entrance := await self._add_messages(log)) != "running":
-                return entrance
-        elif log.run:
-            await self.chat.runs.stop(log.run["id"])
-            await self.chat.runs.end(log, assumes_stop=True)
-        if self.trusts_browser and self.request.has_approval:
-            await self._warn_of_approval(log)
+        if (entrance := await self._add_messages(log)) != "running":
+            return entrance
         await self.add_start(log)
         self._has_sent_start = True
         return "running"
 
     async def _add_messages(self, log: Log) -> Entrance:
-        runs, options = self.chat.runs, self.chat.options
+        runs = self.chat.runs
         if self.overlap != "replace" and (entrance := await self._wait(log)):
             return entrance
         while True:
@@ -387,7 +332,6 @@ class Turn:
                 return "waiting"
             if self.request.is_new_user_message:
                 await take_waiting(log)
-            self._note_state(log)
             placement = await self._place(log)
             if placement != "placed":
                 # An answer that waits for an approval has got its new end.
@@ -398,8 +342,6 @@ class Turn:
             if not is_idle and self.request.has_approval:
                 roll_back()
                 return "waiting"
-            if self.request.has_approval and options.context == "page":
-                await self._complete_context(log)
             if not is_idle or last.get("unrecorded"):
                 await runs.stop(last["id"])
             if is_idle:
@@ -427,7 +369,7 @@ class Turn:
             async for node in recent_nodes(log, RECENT_MESSAGES):
                 if node.is_same(message, self.chat.options.file_urls) or message["id"] in node.steered:
                     return None
-            await check_room_to_wait(log, message, page_bytes_of(self.chat.options))
+            await check_room_to_wait(log, message, self.chat.options.max_context_bytes)
             add_waiting(log, message, self.overlap)
         index = [one["id"] for one in log.waiting].index(message["id"])
         # A repetition of the user message takes the place of the first request.
@@ -444,7 +386,6 @@ class Turn:
         if not self._idle_since or time.monotonic() - self._idle_since < earlier * _times.PRECEDENCE_SECONDS:
             return "waiting"
         await take_waiting(log, index)
-        self._note_state(log)
         # A retention can have removed the entry of this user message.
         own = await log.find(log.waiting[0]["entry"], "waiting")
         drop_waiting(log, [message["id"]])
@@ -459,46 +400,9 @@ class Turn:
             if time.monotonic() < self.tools_deadline:
                 raise _ToolsRunningError
 
-    def _note_state(self, log: Log) -> None:
-        self._before = {field: log.state.get(field) for field in ("head", "branches", "title", "time", "opening")}
-
     async def _read_context(self, log: Log) -> None:
         self._window = await Context.of_store(log, self.chat.options)
         self.context = self._window.messages
-
-    # The messages of the browser stay. The window only finds the older ones.
-    async def _relate_browser(self, log: Log) -> None:
-        if messages := self.context or self.request.messages:
-            restored = await with_stored_parts(log, messages, self.request.restricted_ids, self.chat.options)
-            self._window = await Context.of_browser(log, restored)
-            if restored != messages:
-                self.context = self._window.messages
-
-    # A run has asked for the approval only if the log has the answer from runs alone.
-    async def _warn_of_approval(self, log: Log) -> None:
-        calls = tools_of(self.request.messages[-1]) if self.request.continues and not self.request.resume else []
-        is_approved = any(call.get("state") == "approval-responded" and approved_of(call) for call in calls)
-        if not is_approved or self.chat.mainstem in _warned:
-            return
-        node = await anext(nodes_from(log, log.head), None) if self.chat.options.history else None
-        if node and all(step["type"] != "message" for step in node.steps):
-            return
-        _warned.add(self.chat.mainstem)
-        logger.warning(
-            "A tool runs on an approval that only the browser has, so a user can call it with any input. "
-            'Pass context="store", and to Resumable also history=True.'
-        )
-
-    # An approved call runs with the name and input of the log, whatever the browser has sent. The tab also lacks what
-    # the answer has gained while the approval was waiting.
-    async def _complete_context(self, log: Log) -> None:
-        turn = (await page_of(log, log.head, 1)).messages
-        if self.request.resume:
-            self.context = turn if self.request.continues else None
-            return
-        for stored in turn:
-            if stored["id"] == self.request.continues:
-                self.context = settle_earlier_tools([*self.request.messages[:-1], stored])
 
 
 # A run whose stream has gone before its end is lost.
@@ -512,7 +416,7 @@ def _chunks_of_run(steps: list[Json]) -> list[Json]:
     return [*chunks, ABORT if end["outcome"] == "stopped" else WILL]
 
 
-async def add_own_end(log: Log, id: str, events: Events, outcome: str) -> None:
+async def _add_own_end(log: Log, id: str, events: Events, outcome: str) -> None:
     """Adds the end of the last run from the events of its own process."""
     added: list[Json] = []
     if "entry" not in log.run:

@@ -10,7 +10,6 @@ from dataclasses import dataclass
 
 from ..format.fields import Json
 from ..format.messages import settle_tools
-from ..format.sizes import page_bytes_of
 from ..format.views import History
 from ..log.log import Log
 from ..log.metadata import metadata_rows
@@ -50,7 +49,7 @@ async def read_changes(chat: Chat, after: str, expects_change: bool) -> Json | N
         if position == after:
             return None
         seen = await _seen_at(log, after)
-        size, is_kept = page_bytes_of(chat.options), _Keeper(log, seen, is_answering).has if seen else None
+        size, is_kept = chat.options.max_context_bytes, _Keeper(log, seen, is_answering).has if seen else None
         turns = await last_turns(log, log.head, PAGE_TURNS, size, is_kept)
         if seen and turns.kept:
             fields = await _changes_of(log, seen.state, turns, turns.kept, is_answering, size)

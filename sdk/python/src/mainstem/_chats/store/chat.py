@@ -15,7 +15,6 @@ from ...errors import PermissionError as DeniedError
 from ..format.options import Options
 from ..format.records import is_run_id
 from ..log.log import Log, expecting_format
-from ..log.pending import pending_runs
 from ..log.summary import keep_time, summary_of
 from .files import Files
 from .logger import logger
@@ -130,7 +129,7 @@ class Chat:
         log = await self.state()
         last = log.run.get("id")
         if not answer:
-            ids = [id for id in [last, *pending_runs(log)] if id and id not in spared]
+            ids = [last] if last and last not in spared else []
         else:
             ids = [last] if last and answer != last and answer == await self._message_of_run(log) else []
         if any([await self.runs.stop(id) for id in ids]):
@@ -149,20 +148,18 @@ class Chat:
         return start.get("continues") or (await self.runs.read(log.run["id"])).message_id
 
     async def _commit(self, log: Log) -> bool:
-        ttl_seconds = self.options.log_ttl_seconds
-        if not self.options.history and not log.offset:
-            log.state["temporary"] = True
-        if self.options.history and log.state.pop("temporary", None):
+        ttl_seconds = self.options.history_ttl_seconds
+        # A log that was stored without a history has the TTL of its answers.
+        if log.state.pop("temporary", None):
             connection, headers = self.mainstem._connection, {"Stream-TTL": str(ttl_seconds or "none")}
             with suppress(NotFoundError):
                 await connection.request(Request("PATCH", connection.path_of(self.log_name), headers))
-        if self.options.history:
-            await keep_time(log, self.mainstem, self.name)
+        await keep_time(log, self.mainstem, self.name)
         # The files come first, so that no crash leaves a reference to one that expires.
         has_files = await self.files.keep(log.added)
         if has_files:
             log.state["files"] = True
-        is_stored = await log.commit(ttl_seconds, await summary_of(log) if self.options.history else {})
+        is_stored = await log.commit(ttl_seconds, await summary_of(log))
         if is_stored and has_files:
             await self._renew_files()
         return is_stored

@@ -1,8 +1,7 @@
 """The messages for a model.
 
-With the context of the store, these are the system notes at the start of the chat, and a window of its last turns.
+These are the system notes at the start of the chat, and a window of its last turns.
 Providers cache the beginning of a prompt, so the window does not slide. It grows to its limit, and then drops a third.
-With the context of the browser, only `load_older` adds messages.
 """
 
 import math
@@ -31,26 +30,22 @@ class Context:
         self.has_older = False
         """The chat has messages before the window."""
         self.start: int | None = None
-        """The first entry of a window from the store that omits messages. The next run begins there too, if it can."""
-        self.own: dict[str, list[Json]] | None = None
-        """For a window from the store, the own messages of a framework by the ID of their answer."""
+        """The first entry of a window that omits messages. The next run begins there too, if it can."""
+        self.own: dict[str, list[Json]] = {}
+        """The own messages of a framework by the ID of their answer."""
         self.ends_at_limit = False
         """The last message is an answer that was cut at the limit of tokens."""
         self._notes: list[Json] = []
         self._window = window
-        # The older messages are on the branch that ends with this entry. They precede the message `_before`, if any.
+        # The older messages are on the branch that ends with this entry.
         self._leaf: int | None = None
-        self._before: str | None = None
 
     @staticmethod
     async def of_store(log: Log, options: Options) -> "Context":
-        """Returns the last turns of the branch. If the browser owns the context, they are for a request that waits."""
-        limit, size, is_stable = options.context_turns, options.max_context_bytes, not options.trusts_browser
+        """Returns the last turns of the branch."""
+        limit, size = options.context_turns, options.max_context_bytes
         nodes, is_cut = await _last_turns(Context([])._nodes(log, log.head), limit, size)
-        if is_stable:
-            kept = _stable_part(nodes, limit, size) if is_cut else nodes
-        else:
-            kept = _up_to_user_message(nodes, limit)
+        kept = _stable_part(nodes, limit, size) if is_cut else nodes
         messages = _messages_of(kept)
         # A continued answer without a finished step begins again.
         if messages and messages[-1]["role"] == "assistant" and not messages[-1]["parts"]:
@@ -60,23 +55,7 @@ class Context:
         context.ends_at_limit = bool(kept) and ends_at_limit(kept[0].steps)
         if is_cut or len(kept) < len(nodes):
             context.has_older, context._leaf = True, kept[-1].parent
-            if is_stable:
-                context.start, context._notes = kept[-1].first, await context._missing_notes(log)
-        return context
-
-    @staticmethod
-    async def of_browser(log: Log, messages: list[Json]) -> "Context":
-        """Returns the messages of a browser, whose last one the log has. After a reload, it has only the last turns."""
-        own_notes = next(i for i, message in enumerate(messages) if message["role"] != "system")
-        context = Context(messages[own_notes:])
-        ids = [message["id"] for message in messages if message["role"] == "user"]
-        first = (await opening_of(log)).get("question")
-        context._notes, context._leaf = messages[:own_notes], log.head
-        context._before = ids[0] if ids else messages[-1]["id"]
-        if first not in ids:
-            is_certain = first is not None and first not in await deleted_ids(log)
-            context.has_older = is_certain or (await _last_turns(context._nodes(log, log.head), 0))[1]
-        context.has_older = context.has_older or bool(await context._missing_notes(log))
+            context.start, context._notes = kept[-1].first, await context._missing_notes(log)
         return context
 
     @property
@@ -95,9 +74,9 @@ class Context:
             nodes, is_cut = await _last_turns(self._nodes(log, leaf), limit, chat.options.max_context_bytes)
             # A concurrent call can have loaded them.
             if self._window is window:
-                self.own = self.own and {**{node.id: notes_and_cuts_of(node.steps) for node in nodes}, **self.own}
+                self.own = {**{node.id: notes_and_cuts_of(node.steps) for node in nodes}, **self.own}
                 self._window, self.has_older = [*_messages_of(nodes), *window], is_cut
-                self._leaf, self._before = nodes[-1].parent if nodes else None, None
+                self._leaf = nodes[-1].parent if nodes else None
 
         if self.has_older:
             await chat.read(view)
@@ -110,29 +89,13 @@ class Context:
 
     # Returns the messages that this context lacks, newest first.
     async def _nodes(self, log: Log, leaf: int | None) -> AsyncGenerator[Node, None]:
-        omitted, before = await self._omitted_ids(log), self._before
+        omitted = await self._omitted_ids(log)
         async for node in nodes_from(log, leaf):
-            if before is None and node.id not in omitted:
+            if node.id not in omitted:
                 yield node
-            if node.id == before:
-                before = None
 
     async def _omitted_ids(self, log: Log) -> set[str]:
         return {*await deleted_ids(log), *(message["id"] for message in [*self._notes, *self._window])}
-
-
-async def with_stored_parts(log: Log, given: list[Json], ids: frozenset[str], options: Options) -> list[Json]:
-    """A tab's copy of a message of the server has lost what a browser may not send. `ids` names such copies."""
-    indexes = {one["id"]: i for i, one in enumerate(given) if one["id"] in ids and one["role"] == "user"}
-    if not indexes:
-        return given
-    messages = [*given]
-    async for node in Context([])._nodes(log, log.head):
-        if (index := indexes.pop(node.id, None)) is not None and node.is_same(given[index], options.file_urls):
-            messages[index] = {**given[index], "parts": node.steps[0]["message"]["parts"]}
-        if not indexes:
-            break
-    return messages
 
 
 async def opening_of(log: Log) -> Json:
@@ -154,9 +117,7 @@ async def opening_of(log: Log) -> Json:
 
 # Takes nodes, newest first, up to the user message number `limit`. If no other one precedes it, it takes the rest too.
 # It ends earlier with the last turn that fits into `size`.
-async def _last_turns(
-    source: AsyncGenerator[Node, None], limit: int, size: int | None = None
-) -> tuple[list[Node], bool]:
+async def _last_turns(source: AsyncGenerator[Node, None], limit: int, size: int) -> tuple[list[Node], bool]:
     nodes: list[Node] = []
     turns, room = 0, Room(size)
     async for node in source:
@@ -170,9 +131,9 @@ async def _last_turns(
 
 
 # Keeps the start of the last window if this leaves between two thirds of a limit and the limit.
-def _stable_part(nodes: list[Node], limit: int, size: int | None) -> list[Node]:
+def _stable_part(nodes: list[Node], limit: int, size: int) -> list[Node]:
     fewest = limit - math.ceil(limit / 3) + 1
-    if size and (turns := _turns_to_reach(nodes, size * 2 / 3)):
+    if turns := _turns_to_reach(nodes, size * 2 / 3):
         fewest = min(fewest, turns)
     runs = (step for node in nodes for step in node.steps if step["type"] == "run")
     start = next((run["window"] for run in runs if "window" in run), None)

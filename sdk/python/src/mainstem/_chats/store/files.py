@@ -27,7 +27,7 @@ from ...errors import ConflictError, InvalidRequestError, NotFoundError
 from ...errors import PermissionError as DeniedError
 from ..format.fields import Json, present
 from ..format.file_parts import files_of, hash_of, reference_of, replace_files
-from ..format.input.charsets import in_utf8
+from ..format.input.charsets import check_text, in_utf8
 from ..format.options import Options
 from ..format.own_messages import notes_of
 from ..format.sizes import size_in_prompt
@@ -110,7 +110,7 @@ class Files:
 
     def room(self) -> Room:
         options = self._options
-        usual = min(_CONTEXT_BYTES_MAX, 2 * (options.max_context_bytes or _CONTEXT_BYTES_MAX))
+        usual = min(_CONTEXT_BYTES_MAX, 2 * options.max_context_bytes)
         return Room(options.max_context_file_bytes or max(usual, options.max_file_bytes))
 
     @property
@@ -132,6 +132,10 @@ class Files:
             await self.put(hash, data, content_type, seconds, is_spare=is_spare)
         return reference_of(hash)
 
+    def check_upload(self, data: bytes, content_type: str) -> None:
+        if self._options.common_files:
+            check_text(data, media_type_of(content_type), _charset_of(content_type) or "")
+
     async def put(
         self, key: str, data: bytes, content_type: str, seconds: int | None = None, *, is_spare: bool
     ) -> None:
@@ -139,7 +143,7 @@ class Files:
         self._check_size(data)
         options, media_type = self._options, media_type_of(content_type)
         log = await self._entry_of(self._log_name)
-        lifetime = lifetime_of(log.ttl_seconds if log else options.log_ttl_seconds)
+        lifetime = lifetime_of(log.ttl_seconds if log else options.history_ttl_seconds)
         labels = present({"charset": _charset_of(content_type), SPARE_LABEL: "true" if is_spare else None})
         headers = {
             "Content-Type": BINARY_TYPE,
@@ -360,8 +364,8 @@ def _filename_of(part: Json) -> str:
     return name[:_NAME_START_LENGTH] + name[_NAME_START_LENGTH:][-_NAME_END_LENGTH:]
 
 
-def lifetime_of(log_ttl_seconds: int | None) -> int:
-    return min(_times.FOREVER_SECONDS, math.ceil((log_ttl_seconds or _times.FOREVER_SECONDS) * _LIFETIME_FACTOR))
+def lifetime_of(history_ttl_seconds: int | None) -> int:
+    return min(_times.FOREVER_SECONDS, math.ceil((history_ttl_seconds or _times.FOREVER_SECONDS) * _LIFETIME_FACTOR))
 
 
 def _note_of(part: Json, fact: str) -> Json:

@@ -7,14 +7,14 @@ let a user test guesses. All answers of a chat share one stream, which a turn re
 import secrets
 from contextlib import aclosing, suppress
 
-from ..._connection import JSON, NO_RULES, Request, lacks
+from ..._connection import JSON, NO_RULES, Request
 from ..._messages import array_of, encode
 from ..._reader import batches
-from ...errors import MainstemError, NotFoundError
+from ...errors import NotFoundError
 from ..format.fields import Json
 from .chat import Chat
 from .files import BACKEND_PREFIX, NOTES_FILE
-from .journal import create_backend_stream, warn_of_old_nodes
+from .journal import create_backend_stream
 
 
 async def add_hidden(chat: Chat, messages: object) -> Json:
@@ -32,11 +32,8 @@ async def add_hidden(chat: Chat, messages: object) -> Json:
 
 async def add_hidden_file(chat: Chat, data: bytes, *, is_spare: bool) -> Json:
     """Stores the JSON of large messages, and returns the fields for their note."""
-    connection, id = chat.mainstem._connection, secrets.token_hex(32)
+    id = secrets.token_hex(32)
     await chat.files.put(BACKEND_PREFIX + id, data, "application/json", is_spare=is_spare)
-    with suppress(MainstemError):  # The file is stored, and the next one probes again.
-        if await lacks("backend-streams", connection, connection.path_of(chat.log_name)):
-            warn_of_old_nodes()
     return {"hidden": id, "size": len(data)}
 
 

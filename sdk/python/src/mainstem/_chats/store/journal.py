@@ -9,7 +9,6 @@ import math
 import uuid
 from collections.abc import Callable
 from contextlib import suppress
-from functools import cache, partial
 
 from ... import _times
 from ..._connection import JSON, NO_RULES, Request, impatiently
@@ -36,11 +35,12 @@ class Journal:
         self.failure: MainstemError | None = None
         self._chat = chat
         self._is_of_chat = id is None
-        # Version 0.4.0 has used the second name.
+        # A stored thread can have the second name, which each reader of the chat can read.
         threads = [f"threads/{prefix}{path('{}', id)}" for prefix in (BACKEND_PREFIX, "") if id]
         self._names = [f"{chat.name}/{name}" for name in threads or [f"files/{STATE_FILE}"]]
         self._name = self._names[0]
         self._is_patient = is_patient
+        self._has_moved = False
         self._waiting: list[bytes] = []
         self._size = 0
         self._sending: asyncio.Task[None] | None = None
@@ -84,7 +84,9 @@ class Journal:
     def give_up(self, cause: object) -> None:
         if not (self.is_given_up or (isinstance(cause, MainstemError) and is_removed(cause))):
             loss = "later turns lack it" if self._is_of_chat else "another server would begin with the messages"
-            logger.warning("The state of the agent in %s is not stored, so %s. %s", self._chat.name, loss, cause)
+            logger.warning(
+                "The state of the agent in %s is not stored, so %s. %s", self._chat.name, loss, remedy_for(cause)
+            )
         self.failure = cause if isinstance(cause, MainstemError) else None
         self.remove()
 
@@ -108,9 +110,16 @@ class Journal:
             if not may_follow(records):
                 break
             if await self._append([encode(first)]):
+                if self._name != self._names[0]:
+                    self._move([*records, first])
                 return records
         self._yield_to_other()
         return []
+
+    # Further records must not join those in a readable stream.
+    def _move(self, records: list[Json]) -> None:
+        self._name, self._offset, self._appends, self._has_moved = self._names[0], None, 0, True
+        self._waiting[:0] = map(encode, records)
 
     async def _send_all(self) -> None:
         try:
@@ -130,16 +139,7 @@ class Journal:
         del waiting[:count]
 
     async def _create(self) -> bool:
-        create = partial(create_backend_stream, self._chat, is_of_chat=self._is_of_chat)
-        try:
-            info = await create(self._name)
-        except MainstemError as error:
-            if error.cause_code != "BACKEND" or self._name == self._names[-1]:
-                raise
-            # With such a token, a program of version 0.4.0 continues its graphs on other servers.
-            warn_of_refusal()
-            self._name = self._names[-1]
-            info = await create(self._name)
+        info = await create_backend_stream(self._chat, self._name, is_of_chat=self._is_of_chat)
         self._offset = info.offset
         return not info.next_index
 
@@ -166,7 +166,9 @@ class Journal:
         if sending:
             await asyncio.wait([sending])
         # A key can lack the scope `delete`. The stream then expires.
-        for name in self._names if exists else [self._name] * bool(self._offset and not self._is_of_chat):
+        for name in (
+            self._names if exists or self._has_moved else [self._name] * bool(self._offset and not self._is_of_chat)
+        ):
             with suppress(MainstemError):
                 await impatiently(self._chat.mainstem.delete(name))
 
@@ -176,8 +178,6 @@ async def create_backend_stream(chat: Chat, name: str, *, is_of_chat: bool) -> S
     connection = chat.mainstem._connection
     log = await connection.request(Request("HEAD", connection.path_of(chat.log_name)))
     ttl = int(log.headers.get("Stream-TTL", _times.FOREVER_SECONDS))
-    if "backend-streams" not in log.headers.get("Stream-Extensions", ""):
-        warn_of_old_nodes()
     if is_of_chat:
         await chat.change(_let_readers_renew)
     seconds = lifetime_of(ttl) if is_of_chat else min(ttl, _times.JOURNAL_SECONDS)
@@ -187,19 +187,13 @@ async def create_backend_stream(chat: Chat, name: str, *, is_of_chat: bool) -> S
     )
 
 
-def warn_of_old_nodes() -> None:
-    _warn_of_readable_state("Upgrade the nodes.")
-
-
-def warn_of_refusal() -> None:
-    _warn_of_readable_state("Give this server an API key, or add its subject to auth.jwt.backend_subjects.")
+def remedy_for(cause: object) -> str:
+    """Returns the text of a failure, with the remedy if the nodes have refused a stream of backends."""
+    is_refused = isinstance(cause, MainstemError) and cause.cause_code == "BACKEND"
+    remedy = " Give this server an API key, or add its subject to auth.jwt.backend_subjects."
+    return f"{cause}{remedy if is_refused else ''}"
 
 
 async def _let_readers_renew(log: Log) -> None:
     if log.offset:
         log.state["files"] = True
-
-
-@cache
-def _warn_of_readable_state(remedy: str) -> None:
-    logger.warning("The nodes let each reader of a chat's folder read the state of its agent. %s", remedy)

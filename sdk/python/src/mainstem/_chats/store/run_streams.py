@@ -110,7 +110,7 @@ class RunStreams:
     async def stop_failed(self, id: str, *, or_prevent: bool = False) -> None:
         """Stops a model that goes on after its stream has failed. Its writer polls the label `stop`.
 
-        With `or_prevent`, it creates a missing stream closed, which stops an unlogged run.
+        With `or_prevent`, it creates a missing stream closed, which stops a request that is still on its way.
         """
         name = self.name_of(id)
         info = await self._mainstem.info(name)
@@ -204,7 +204,7 @@ async def close_stream(mainstem: Mainstem, name: str, last: object, outcome: Out
         except (ClosedError, NotFoundError):
             return False
         except MainstemError as error:
-            if not ((body or labels) and (lacks_room(error) or error.reason == "UPGRADE_UNFINISHED")):
+            if not ((body or labels) and lacks_room(error)):
                 raise
         else:
             break

@@ -2,35 +2,39 @@
 
 import re
 
+from ....errors import InvalidRequestError
+
 # Both packages know these.
 _CHARSETS = re.compile("utf-16([lb]e)?|iso-8859-(1|2|15)|latin1|windows-125[0-8]|shift_jis|euc-(jp|kr)|gbk|big5|koi8-r")
 # Browsers read these names as another charset.
 _ALIASES = {"utf-16": "utf-16le", "iso-8859-1": "windows-1252", "latin1": "windows-1252"}
-_BINARY_CHARACTER = re.compile(r"[\x00-\x08\x0e-\x19\x1c-\x1f]")
-_GUESS = " (not UTF-8, read as Windows-1252; letters outside of ASCII can be wrong)"
 
 
 def in_utf8(data: bytes, media_type: str, charset: str) -> bytes:
     """Returns a text file with a declared charset in UTF-8, and any other file as it is."""
-    name = charset.lower()
-    text = _decoded(data, name) if media_type.startswith("text/") and _CHARSETS.fullmatch(name) else None
+    text = decoded(data, name) if (name := _declared(media_type, charset)) else None
     return data if text is None else text.encode()
 
 
-def titled_text(name: str, data: bytes) -> str | None:
-    """Returns a file without a declared charset as a text for a model, or None if it is binary."""
-    if (text := _decoded(data, "utf-8-sig")) is not None:
-        return f"[File {name}]\n{text}"
-    # Excel and other programs on Windows save this charset in Western Europe and America.
-    western = _decoded(data, "windows-1252")
-    return None if western is None or _BINARY_CHARACTER.search(western) else f"[File {name}{_GUESS}]\n{western}"
+def check_text(data: bytes, media_type: str, charset: str) -> None:
+    """Raises an error for a text file that cannot be decoded, because the model would not get it."""
+    # Windows gives the type of a workbook to a CSV file too.
+    is_csv = media_type == "application/vnd.ms-excel" and b"\0" not in data
+    is_text = is_csv or re.fullmatch("text/.*|application/(json|xml|(x-)?csv)", media_type)
+    if is_text and decoded(data, _declared(media_type, charset) or "utf-8-sig") is None:
+        remedy = 'Save it as UTF-8, for example as "CSV UTF-8" in Excel.'
+        raise InvalidRequestError(f"The file is not text in UTF-8. {remedy}")
 
 
-# Returns None if the bytes are no text. A byte order mark outranks the charset.
-def _decoded(data: bytes, charset: str) -> str | None:
+def _declared(media_type: str, charset: str) -> str | None:
+    return charset.lower() if media_type.startswith("text/") and _CHARSETS.fullmatch(charset.lower()) else None
+
+
+def decoded(data: bytes, charset: str = "utf-8-sig") -> str | None:
+    """Returns None if the bytes are no text. A byte order mark outranks the charset."""
     name = "utf-16" if data[:2] in (b"\xff\xfe", b"\xfe\xff") else _ALIASES.get(charset, charset)
     try:
-        text = data.decode(name, "replace" if name == "windows-1252" else "strict")
+        text = data.decode(name)
     except ValueError:
         return None
     return None if "\0" in text else text

@@ -8,15 +8,8 @@ from urllib.parse import unquote_to_bytes
 from ..file_parts import hash_of, reference_of
 from .charsets import in_utf8
 
-FileUrls = Collection[str] | None
+FileUrls = Collection[str]
 
-# A provider resolves these with the rights of the application, or they are invalid forms of what the package reads.
-_CLOSED_SCHEMES = re.compile(
-    "(?ai)(s3[an]?|gs|gcs|r2|oss|cos|tos|obs|oci|az|azure|abfss?|wasbs?|arn|ms|mm_file|fileid|file|blob|ftp|data"
-    "|mainstem-file):"
-)
-# The IDs of files at OpenAI, Azure and Gemini, which converters take in place of a URL.
-_CLOSED_IDS = re.compile("(file|assistant)-[^./]*|files/[a-z0-9]{12}")
 # A parser of URLs removes spaces and control characters, and then resolves the segment "..".
 _LEAVES_PREFIX = re.compile(
     r"^ |[\x00-\x1f\ud800-\udfff]|^([^?#]*[/\\])?(\.|%2e){2}([/\\?# ]|$)|^https?://([/\\?# ]|$)", re.IGNORECASE
@@ -31,14 +24,12 @@ def is_permitted_url(url: str, file_urls: FileUrls) -> bool:
         return True
     if not url or _LEAVES_PREFIX.search(url):
         return False
-    if file_urls is None:
-        return not (_CLOSED_SCHEMES.match(url) or _CLOSED_IDS.fullmatch(url))
     return url.startswith(tuple(file_urls))
 
 
 def permits_references(file_urls: FileUrls) -> bool:
     """Reports whether a browser may name the files in the application's account at a provider."""
-    return "providerReference" in (file_urls or ())
+    return "providerReference" in file_urls
 
 
 def is_url_prefix(text: object) -> bool:

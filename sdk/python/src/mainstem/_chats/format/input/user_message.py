@@ -16,7 +16,7 @@ _PARTS_MAX = 1000
 _LENGTHS_MAX = {"mediaType": 255, "filename": 1024}
 # With these, a browser would control Pydantic AI.
 REMOVED_PARTS = re.compile("data-(compaction|(capability-load|model-settings|tool-availability)-delta)")
-# The context of the store refuses these, because tabs would take them for the model's.
+# Tabs would take these for the model's.
 _ANSWER_PARTS = re.compile("(?s)tool-.*|dynamic-tool|reasoning|reasoning-file|steering-message")
 # The content of AG-UI, Anthropic and LangChain, and that of OpenAI, with the fields that lead to a file.
 _MEDIA_PARTS = ("image", "audio", "video", "document", "binary", "container_upload")
@@ -33,17 +33,13 @@ class FlawError(Exception):
     """Its argument names an invalid field of a part. Without one, the part has a URL that is not permitted."""
 
 
-def check_user_message(
-    message: Json, file_urls: FileUrls, *, is_revision: bool = False, trusts_browser: bool = False
-) -> None:
+def check_user_message(message: Json, file_urls: FileUrls, *, is_revision: bool = False) -> None:
     """Raises an error if a message that a browser has sent last is a user message with a flaw."""
     if message["role"] != "user":
         return
     if len(message["parts"]) > _PARTS_MAX:
         raise InvalidRequestError(f"The user message has too many parts. Send at most {_PARTS_MAX}.")
-    # A browser that supplies the context can also send whole answers.
-    if not trusts_browser:
-        check_answer_parts(message)
+    _check_answer_parts(message)
     for part in message["parts"]:
         try:
             read_part(part, file_urls, is_strict=True)
@@ -57,21 +53,11 @@ def check_user_message(
                 raise InvalidRequestError(f"{cause} Attach the file itself, or list the URL in file_urls.") from None
 
 
-def check_answer_parts(message: Json) -> None:
+def _check_answer_parts(message: Json) -> None:
     """Raises an error if a user message has a part that only a model makes."""
-    parts = message["parts"] if message["role"] == "user" else ()
-    if any("toolCallId" in part or _ANSWER_PARTS.fullmatch(part["type"]) for part in parts):
+    if any("toolCallId" in part or _ANSWER_PARTS.fullmatch(part["type"]) for part in message["parts"]):
         cause = "The user message has a part of an answer, such as a tool call."
         raise InvalidRequestError(f"{cause} Send text, files and data.")
-
-
-def check_own_message(message: Json) -> None:
-    """Raises an error if a user message of the server has a part on which each later model would fail."""
-    check_answer_parts(message)
-    for part in message["parts"] if message["role"] == "user" else ():
-        for field in {"text": ("text",), "file": ("url", "mediaType")}.get(part["type"], ()):
-            if not isinstance(part.get(field, ""), str):
-                raise InvalidRequestError(f"A part of the user message has an invalid {field}. Send a string.")
 
 
 def read_part(part: Json, file_urls: FileUrls, *, is_strict: bool = False) -> Json | None:

@@ -1,1 +1,0 @@
-"""Frozen: it gets corrections, but no features."""
