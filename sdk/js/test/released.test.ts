@@ -51,7 +51,9 @@ for (const [file, sample] of readSamples<Sample & StepsSample>(
         const waitUntil = (done: Promise<unknown>) => void work.push(done)
         const chats = createChats(mainstem, { prefix, waitUntil, onError: assert.ifError })
         if (running) await chats.stop(id)
-        if (continuation) assert.deepEqual(await continueRun(chats, prefix, id), continuation)
+        // The recorders had no retry, and a server without one has reported a pause as a hand-over.
+        const cause = id === "paused" && continuation?.cause ? { cause: "retry" } : {}
+        if (continuation) assert.deepEqual(await continueRun(chats, prefix, id), { ...continuation, ...cause })
         const today = await show(chats, id, history)
         // The history of the releases has left the text of an incomplete answer open.
         const ended = JSON.parse(JSON.stringify(shown).replaceAll('"state":"streaming"', '"state":"done"')) as object

@@ -19,6 +19,7 @@ import { InvalidRequestError } from "../../src/index.ts"
 import { setTimes } from "../times.ts"
 import { apiKey, connect, urls } from "./cluster.ts"
 import { redisInMemory, tanstackHandler, tanstackTokens } from "./frameworks.ts"
+import { question } from "./pages.ts"
 import { readableOf, valuesOf } from "./streams.ts"
 import {
   all,
@@ -43,7 +44,9 @@ describe("the interfaces of the frameworks", { concurrency: true, timeout }, () 
     const chats = createChats(mainstem, { prefix: "chats/" })
     assert.deepEqual([(await chats.resume(id)).status, (await chats.stop(id)).status], [204, 204])
     const names = await Promise.all(
-      range(0, 4).map(() => createChats(connect(), { prefix: "chats/" }).start(id, () => new ReadableStream())),
+      range(0, 4).map(() =>
+        createChats(connect(), { prefix: "chats/" }).start(question(id, unique()), () => new ReadableStream()),
+      ),
     )
     const infos = await Promise.all(names.map((name) => mainstem.info(name)))
     assert.deepEqual(
@@ -52,13 +55,14 @@ describe("the interfaces of the frameworks", { concurrency: true, timeout }, () 
     )
     await chats.stop(id)
     assert.equal((await chats.resume(id)).status, 204)
-    assert.match(await (await chats.resume(id, { ended: true })).text(), /^data: {"type":"abort"}/)
+    assert.match(await (await chats.resume(id, { ended: true })).text(), /data: {"type":"abort"}/)
   })
 
   it("AI SDK: an answer stops its predecessor although the response to its entry is lost", async () => {
     setTimes(deafModel)
     const id = unique()
-    const start = (client = mainstem) => createChats(client, { prefix: "chats/" }).start(id, () => new ReadableStream())
+    const start = (client = mainstem) =>
+      createChats(client, { prefix: "chats/" }).start(question(id, unique()), () => new ReadableStream())
     const names = [await start()]
     const overtake = async () => names.push(await start())
     names.unshift(await start(connect({ fetch: overtakenFetch(`${id}/log`, overtake) })))
@@ -72,12 +76,14 @@ describe("the interfaces of the frameworks", { concurrency: true, timeout }, () 
     const pending: Promise<unknown>[] = []
     const chats = createChats(mainstem, { prefix: "chats/", waitUntil: (promise) => pending.push(promise) })
     await assert.rejects(
-      chats.answer(id, () => Promise.reject(new Error("no key"))),
+      chats.answer(question(id, unique()), () => Promise.reject(new Error("no key"))),
       /no key/,
     )
     await Promise.all(pending)
     assert.match(await (await chats.resume(id, { ended: true })).text(), /incomplete/)
-    const name = await chats.start(id, () => streamOf<UIMessageChunk>({ type: "start" }, { type: "finish" }))
+    const name = await chats.start(question(id, unique()), () =>
+      streamOf<UIMessageChunk>({ type: "start" }, { type: "finish" }),
+    )
     await Promise.all(pending)
     assert.deepEqual([pending.length, (await mainstem.info(name))?.closed], [2, true])
     const answers = await all(mainstem.list(name.replace(/[^/]+$/, "")))

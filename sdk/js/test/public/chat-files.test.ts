@@ -32,7 +32,7 @@ const contentOf = (messages: UIMessage[]) =>
 
 function open(options: ChatsOptions = {}, connection: Partial<ConnectionOptions> = {}) {
   const prefix = options.prefix ?? path`${unique()}/${"ä@example.com"}/`
-  const server = openServer({ prefix, context: "store", ...options }, connection)
+  const server = openServer({ prefix, commonFiles: false, ...options }, connection)
   const prompts: UIMessage[][] = []
   const request = (query: string, init?: RequestInit, id = "c") =>
     server.chats.serve(id, new Request(`http://inner/api/chat/${id}/stream?${query}`, init))
@@ -319,8 +319,8 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     assert.deepEqual(await all(connect({ fetch: older }).list(`${prefix}c/files/`, { withoutLabel: "file" })), [])
   })
 
-  it("have URLs for a tab of 0.2.0, which can send them back", async () => {
-    const { chats, upload, ask, request } = open({ context: "page" })
+  it("have URLs for a plain useChat, which can send them back", async () => {
+    const { chats, upload, ask, request } = open({ fileUrls: ["https://example.com/"] })
     const file = await upload("1")
     const foreign = { ...file, url: `https://example.com/stream?file=${file.url.split(":")[1]}` }
     const others = `${foreign.url} ${dataUrl("2")}`

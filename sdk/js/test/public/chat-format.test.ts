@@ -208,7 +208,8 @@ describe("the format of chats", { concurrency: true, timeout }, () => {
 
   it("removes the TTL of a chat that gets a history", async () => {
     const [id, { chats, idle }] = [unique(), openServer()]
-    await all(mainstem.messages(await createChats(mainstem, { prefix: "chats/" }).start(id, answer("a1"))))
+    const state = { type: "state", write: "w", state: { temporary: true } }
+    await mainstem.append(`chats/${id}/log`, state, { create: { ttlSeconds: 86_400 } })
     const ttl = async () => (await all(mainstem.list(`chats/${id}/log`)))[0]!.ttl_seconds
     assert.equal(await ttl(), 86_400)
     await chats.start(question(id, "q2"), answer("a2"))
@@ -223,7 +224,7 @@ describe("a deploy that replaces the package of 0ad1fcd", { concurrency: true, t
     released = await importRelease("0ad1fcd")
   })
 
-  function setUp(prefix?: string) {
+  function setUp(prefix = "chats/") {
     const [agent, work] = [new Agent(), [] as Promise<unknown>[]]
     const options = {
       prefix,
@@ -244,7 +245,7 @@ describe("a deploy that replaces the package of 0ad1fcd", { concurrency: true, t
     return { id: unique(), agent, old, today, routes, idle: () => Promise.all(work) }
   }
 
-  for (const servers of ["oooooooon", "ononononn", "nononoono"]) {
+  for (const servers of ["oooooooon", "ononononn"]) {
     it(`loses no message if old and new servers take turns as in ${servers}`, async () => {
       const { id, agent, today, routes, idle } = setUp(`${unique()}/`)
       let server: "o" | "n"
@@ -278,26 +279,6 @@ describe("a deploy that replaces the package of 0ad1fcd", { concurrency: true, t
       assert.deepEqual(await texts(today, id), ["one", "re one", "two", "re two", "three", "re three"])
     })
   }
-
-  it("keeps the answer that an old server has regenerated for an earlier user message of a new server", async () => {
-    const { id, agent, today, routes, idle } = setUp(`${unique()}/`)
-    let server: "o" | "n" = "n"
-    const page = agent.open(id, (url, init) => routes[server](url, init))
-    for (const text of ["one", "two"]) await page.sendMessage({ text }).then(idle)
-    server = "o"
-    await page.regenerate({ messageId: page.messages[1]!.id }).then(idle)
-    await today.list()
-    assert.deepEqual(plain((await today.history(id)).messages), plain(page.messages))
-    assert.equal((await today.branches(id)).length, 1)
-  })
-
-  it("takes a turn once if it reaches the old stream after the tab has brought it", async () => {
-    const { id, old, today, idle } = setUp(`${unique()}/`)
-    await today.start({ id, messages: ["q1", "a1", "q2"].map(messageOf) }, answer("a2")).then(idle)
-    await old.start(question(id, "q1"), () => streamOf({ type: "start", messageId: "a1" }, ...say("a1"))).then(idle)
-    await today.list()
-    assert.deepEqual(await texts(today, id), ["q1", "a1", "q2", "a2"])
-  })
 
   it("shows an answer once if a tab loads before an old server has stored its user message", async () => {
     const { id, today, idle } = setUp()

@@ -95,7 +95,7 @@ describe("createChatHandler", { concurrency: 4, timeout: 3 * timeout }, () => {
 
   it("limits files and bytes, also if an option is undefined", async (t) => {
     const [site, prompts] = [siteOf(t), [] as unknown[]]
-    const chats = { fileUrls: undefined, commonFiles: undefined, maxContextBytes: undefined, context: "page" }
+    const chats = { fileUrls: undefined, commonFiles: undefined, maxContextBytes: undefined }
     const handler = site.add(() => ({ model: scriptedModel(7, (prompt) => prompts.push(prompt)) }), { chats })
     const send = async (...parts: ai.UIMessage["parts"]) => {
       const response = await handler(requestOf("ann", [said("earlier"), { ...said(""), parts }]))
@@ -254,8 +254,8 @@ describe("createChatHandler", { concurrency: 4, timeout: 3 * timeout }, () => {
       [{ agent: plain() }, /option agent is missing/],
       [{ toolApproval: {} }, /no option toolApproval/],
       [{ handle: { check() {} } }, /option handle is invalid/],
-      [{ chats: { prefix: "users" } }, /End it with a slash/],
-      [{ chats: { history: false } }, /need a history/],
+      [{ chats: { prefix: "users" } }, /slash at its end/],
+      [{ chats: { history: false } }, /always store their history/],
       [{ runs: { folder: "runs" } }, /option folder is invalid/],
       [{ runs: { graceSeconds: -1 } }, /graceSeconds is invalid/],
       [{ serverless: { waitUntil() {} } }, /option serverless needs/],

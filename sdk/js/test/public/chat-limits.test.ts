@@ -80,14 +80,14 @@ describe("the bytes of a chat", { concurrency: true, timeout }, () => {
     assert.deepEqual([idsOf(ofOldTab.messages), idsOf((await chats.history("c")).messages)], ["last", "last"])
   })
 
-  it("by default limit only the page of a tab, and count the memory of objects", async () => {
+  it("have a limit by default, and count the memory of objects", async () => {
     const { chats, promptOf } = open()
     // Each counts as 12.8 MB, so a walk also drops entries that it needs again.
     const dense = (id: string) => message(id, "user", "[".repeat(400_000))
     await chats.addMessages("c", ["q0", "q1", "q2"].map(dense))
-    assert.equal(await promptOf(message("q3")), "q0 q1 q2 q3")
+    assert.equal(await promptOf(message("q3")), "… q3")
     const [page, history] = [(await poll(chats, "c"))!, await chats.history("c")]
-    assert.deepEqual([page.messages[0]!.id, history.messages[0]!.id], ["q1", "q0"])
+    assert.deepEqual([page.messages[0]!.id, history.messages[0]!.id], ["q3", "q3"])
   })
 
   it("let the hook load each page, and keep them when a turn fills a page", async (t) => {
@@ -158,7 +158,7 @@ describe("the bytes of a chat", { concurrency: true, timeout }, () => {
   })
 
   it("limit the files of a model, and count a text with its escapes", async () => {
-    const { chats, ask } = open({ maxContextBytes: 5000, maxFileBytes: 4000 })
+    const { chats, ask } = open({ maxContextBytes: 5000, maxFileBytes: 4000, commonFiles: false })
     const kindsWith = async (...contents: [string, string][]) => {
       const files = contents.map(([text, type]) => chats.addFile("c", new File([text], "f", { type })))
       let kinds = ""

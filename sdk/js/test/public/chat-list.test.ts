@@ -108,11 +108,10 @@ describe("the list of chats", { concurrency: true, timeout }, () => {
     assert.equal(sidebar.state.error, undefined)
   })
 
-  it("cuts a long question between two characters, and omits a chat without a history", async () => {
+  it("cuts a long question between two characters", async () => {
     const prefix = `${unique()}/`
     const { chats, idle } = openServer({ prefix })
     await chats.start({ id: "c", messages: [message("q", "user", `\ud800${"😀".repeat(1000)}`)] }, answer("a"))
-    await openServer({ prefix, history: false }).chats.start("without", answer("a"))
     await idle()
     assert.deepEqual(rows((await chats.list()).chats), [`c \ufffd${"😀".repeat(63)} idle`])
   })
@@ -132,7 +131,6 @@ describe("the list of chats", { concurrency: true, timeout }, () => {
     const calls = [
       ...["", " ", "ü".repeat(129), "\ud800", 5 as never].map((title) => () => chats.rename("c", title)),
       ...[{ limit: 0 }, { limit: NaN }, { before: "c" }].map((options) => () => chats.list(options)),
-      () => openServer({ history: false }).chats.list(),
     ]
     for (const call of calls) await assert.rejects(call, InvalidRequestError)
     await assert.rejects(chats.rename("none", "t"), NotFoundError)

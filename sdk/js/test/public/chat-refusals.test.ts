@@ -133,7 +133,6 @@ describe("a tab", { concurrency: true, timeout }, () => {
   for (const [backend, response] of Object.entries({
     JavaScript: () => errorEvent(missing, "ANSWER_NOT_FOUND"),
     Python: () => refusal(404, missing, "ANSWER_NOT_FOUND"),
-    "Python of 0.3.0": () => refusal(404, missing),
   })) {
     it(`fails with the text of ${backend} for a message whose answer is missing`, async (t) => {
       const { device } = open(t, resuming(response))

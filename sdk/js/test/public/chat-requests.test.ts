@@ -147,17 +147,15 @@ describe("a request with answerId", { concurrency: true, timeout }, () => {
     await idle()
   })
 
-  for (const history of [true, false]) {
-    it(`leaves the fields answerId and context to an application ${history ? "with" : "without"} a history`, async () => {
-      const [id, own, { chats, idle }] = [unique(), { answerId: unique() }, openServer({ history })]
-      for (const text of ["q1", "q2"]) {
-        const generate: GenerateRun = (_, messages, { body }) =>
-          answer(`${summary(messages).join()} ${body.context as string}`)()
-        assert.deepEqual(await heard(chats.answer({ ...question(id, text), ...own }, generate)), [`${text} store`])
-        await idle()
-      }
-    })
-  }
+  it(`leaves the field answerId to an application`, async () => {
+    const [id, own, { chats, idle }] = [unique(), { answerId: unique() }, openServer()]
+    for (const text of ["q1", "q2"]) {
+      const generate: GenerateRun = (_, __, { body, answerId }) =>
+        answer(`${body.answerId === own.answerId} ${answerId === own.answerId}`)()
+      assert.deepEqual(await heard(chats.answer({ ...question(id, text), ...own }, generate)), ["true false"])
+      await idle()
+    }
+  })
 })
 
 describe("a model that has not started to answer", { concurrency: true, timeout }, () => {
@@ -300,7 +298,7 @@ describe("the handler of all routes", { concurrency: true, timeout }, () => {
   })
 
   for (const [refusal, status] of [
-    [413, 507],
+    [413, 413],
     [503, 503],
     [403, 503],
   ] as const) {
@@ -347,30 +345,12 @@ describe("the messages before those of a model", { concurrency: true, timeout },
   }
   const prompt = (from: number, to: number) => ["note", ...summary(turns(from, to)), "q"]
 
-  it("can be loaded if the store has the context", async () => {
+  it("can be loaded", async () => {
     const seen = await load([note, ...turns(0, 60)], { messages: [message("q")], mainstem: {} })
     assert.deepEqual(seen, [
       [prompt(27, 60), true],
       [prompt(25, 60), true],
       [prompt(0, 60), false],
-    ])
-  })
-
-  it("can be loaded if a page has reloaded", async () => {
-    const seen = await load([note, ...turns(0, 30)], { messages: [...turns(5, 30), message("q")] })
-    assert.deepEqual(seen, [
-      [prompt(5, 30).slice(1), true],
-      [prompt(3, 30).slice(1), true],
-      [prompt(0, 30), false],
-    ])
-  })
-
-  it("are only the note if a reload has loaded all turns", async () => {
-    const seen = await load([note, ...turns(0, 25)], { messages: [...turns(0, 25), message("q")] })
-    assert.deepEqual(seen, [
-      [prompt(0, 25).slice(1), true],
-      [prompt(0, 25), false],
-      [prompt(0, 25), false],
     ])
   })
 

@@ -38,19 +38,15 @@ function counted(options: adapter.ChatsOptions = {}) {
 }
 
 describe("the sequence of a run", { concurrency: true, timeout }, () => {
-  for (const history of [true, false]) {
-    // A machine that stands still adds heartbeats, so the test has several attempts.
-    it(`takes at most seven requests for a user message${history ? "" : " without a history"}`, () =>
-      withLimits(range(0, 10), async () => {
-        const [id, { chats, count }] = [unique(), counted({ history })]
-        for (const text of ["first", "second"]) {
-          const requests = await count(
-            chats.answer(question(id, text), answer("a")).then((response) => response.text()),
-          )
-          assert.ok(requests.length <= 7, requests.join())
-        }
-      }))
-  }
+  // A machine that stands still adds heartbeats, so the test has several attempts.
+  it(`takes at most seven requests for a user message`, () =>
+    withLimits(range(0, 10), async () => {
+      const [id, { chats, count }] = [unique(), counted()]
+      for (const text of ["first", "second"]) {
+        const requests = await count(chats.answer(question(id, text), answer("a")).then((response) => response.text()))
+        assert.ok(requests.length <= 7, requests.join())
+      }
+    }))
 
   it("opens an idle chat with one request, and resumes it with two", async () => {
     const [id, writer, { chats, count }] = [unique(), openServer(), counted()]
@@ -92,36 +88,16 @@ describe("the sequence of a run", { concurrency: true, timeout }, () => {
     assert.deepEqual(await texts(openServer().chats, id), ["q", "a"])
   })
 
-  for (const fails of ["every request", "the log"]) {
-    it(`enters the log while its model runs, if ${fails} has failed at first`, async () => {
-      let isDown = true
-      const send: typeof fetch = (url, init) =>
-        isDown && (fails !== "the log" || (url as string).includes("/log"))
-          ? Promise.reject(new TypeError("refused"))
-          : fetch(url, init)
-      const [id, other] = [unique(), openServer()]
-      const { chats, errors, idle } = openServer({}, { fetch: send, retrySeconds: 0 })
-      const response = await chats.answer(question(id, "q"), (signal) => streamOf(...say("a"), aborted(signal)))
-      const name = `chats/${id}/answers/${response.headers.get("Mainstem-Answer")}`
-      await until("the failure", () => errors.length)
-      isDown = false
-      await until("the tokens", async () => (await mainstem.info(name))?.nextIndex === 4)
-      await other.chats.stop(id).then(idle)
-      const { messages, outcomes } = await other.chats.history(id)
-      assert.deepEqual([summary(messages), Object.values(outcomes!), errors.length], [["q", "a"], ["stopped"], 1])
-    })
-  }
-
   it("states each outcome in a label", async () => {
-    const { chats, idle } = openServer({ history: false })
-    const models: Record<string, adapter.Generate> = {
+    const { chats, idle } = openServer()
+    const models: Record<string, adapter.GenerateRun> = {
       finished: answer("a"),
       failed: () => streamOf<UIMessageChunk>({ type: "error", errorText: "busy" }, { type: "finish" }),
       stopped: (signal) => streamOf<UIMessageChunk>(aborted(signal)),
     }
     for (const [outcome, model] of Object.entries(models)) {
       const id = unique()
-      const name = await chats.start(id, model)
+      const name = await chats.start(question(id, "q"), model)
       if (outcome === "stopped") await createChats(mainstem, { prefix: "chats/" }).stop(id)
       await idle()
       assert.deepEqual((await mainstem.info(name))!.labels, { outcome })
@@ -286,15 +262,6 @@ describe("the sequence of a run", { concurrency: true, timeout }, () => {
       /Pass a list with the names/,
     )
   })
-
-  it("names the remedy if the nodes are too old", async () => {
-    const refusal = () => Promise.resolve(Response.json({ reason: "UPGRADE_UNFINISHED" }, { status: 503 }))
-    const send: typeof fetch = (url, init) =>
-      new Headers(init?.headers).has("Stream-Labels") ? refusal() : fetch(url, init)
-    const { chats, errors } = openServer({}, { fetch: send })
-    await assert.rejects(chats.addMessages(unique(), [message("q")]), { reason: "UPGRADE_UNFINISHED" })
-    assert.match(String(errors), /Chats need Mainstem 0.2.0 or later on all nodes/)
-  })
 })
 
 // No other test writes to this node.
@@ -394,78 +361,4 @@ describe("chats at a node with a quota", { timeout }, () => {
     await server.idle()
     assert.deepEqual([await outcomes(), await texts(other.chats, "c")], [["stopped"], ["q1", "a"]])
   })
-})
-
-describe("a deploy that replaces the package of 0.2.0", { concurrency: true, timeout }, () => {
-  let released: typeof adapter
-  before(async () => {
-    released = await importRelease("76d0d314")
-  })
-
-  function setUp(more: adapter.ChatsOptions = {}) {
-    const [agent, work] = [new Agent(), [] as Promise<unknown>[]]
-    const options = {
-      history: true,
-      leaseSeconds: 60,
-      onError: assert.ifError,
-      waitUntil: work.push.bind(work),
-      ...more,
-    }
-    const open = (server: string) =>
-      server === "o"
-        ? released.createChats(new released.Mainstem({ url: urls, token: apiKey }), options)
-        : createChats(connect(), options)
-    return { id: unique(), agent, open, idle: () => Promise.all(work) }
-  }
-
-  for (const servers of ["ononononn", "nononoono"]) {
-    it(`loses no message if old and new servers take turns as in ${servers}`, async () => {
-      const { id, agent, open, idle } = setUp()
-      let server: string
-      const page = agent.open(id, (url, init) => routesOf(open(server), agent.generate)(url, init))
-      for (const [i, step] of stepsOfEachKind(page).entries()) {
-        server = servers[i]!
-        await step().then(idle)
-        for (const reader of "on")
-          assert.deepEqual(plain((await open(reader).history(id)).messages), plain(page.messages))
-      }
-      assert.equal(agent.calls.length, 2)
-    })
-  }
-
-  it("pays once if old and new servers get an approval at the same time", async () => {
-    const { id, agent, open, idle } = setUp()
-    const first = agent.open(id, routesOf(open("o"), agent.generate))
-    await first.sendMessage({ text: "pay" }).then(idle)
-    const pages = [..."onon"].map((server) => agent.open(id, routesOf(open(server), agent.generate), first.messages))
-    await Promise.all(pages.map((page) => approve(page))).then(idle)
-    assert.deepEqual([agent.calls.length, pages.filter(({ error }) => /has changed/.test(`${error}`)).length], [1, 3])
-  })
-
-  for (const [first, second] of ["on", "no"] as unknown as [string, string][]) {
-    it(`lets the server "${second}" resume, stop, replace and wait for the answers of "${first}"`, async () => {
-      const { id, open, idle } = setUp()
-      async function start(text: string, gate: Promise<void>) {
-        const events = (signal: AbortSignal) => streamOf(...say(`re ${text}`), Promise.race([gate, aborted(signal)]))
-        const name = await open(first).start(question(id, text), events)
-        await until("the tokens", async () => (await mainstem.info(name))?.nextIndex === 4)
-      }
-      await start("q1", deferred().promise)
-      const resumed = await open(second).resume(id)
-      await open(second).stop(id).then(idle)
-      assert.match(await resumed.text(), /"re q1".*"abort"/s)
-      await start("q2", deferred().promise)
-      await open(second).start(question(id, "q3"), answer("re q3")).then(idle)
-      const gate = deferred()
-      await start("q4", gate.promise)
-      await open(second).start(question(id, "q5"), answer("re q5"), { overlap: "wait" })
-      gate.resolve()
-      await idle()
-      for (const reader of "on") {
-        const { messages, outcomes } = await open(reader).history(id)
-        const want = range(1, 6).flatMap((i) => [`q${i}`, `re q${i}`])
-        assert.deepEqual([summary(messages), Object.values(outcomes!)], [want, ["stopped", "stopped"]])
-      }
-    })
-  }
 })

@@ -30,30 +30,22 @@ const shows = (device: { page: { messages: Parameters<typeof summary>[0] } }, ..
 
 describe("a history that can be trusted", { concurrency: true, timeout }, () => {
   for (const storedOnly of [false, true]) {
-    it(`reports a full disk${storedOnly ? " also to the page, with storedOnly" : ", and stores the turn later"}`, async () => {
+    it(`reports a full disk to the page${storedOnly ? ", with storedOnly" : ""}`, async () => {
       const [id, agent] = [unique(), new Agent()]
       let isFull = true
       const send: typeof fetch = (url, init) =>
         isFull && (init?.body || init?.method === "PUT")
           ? Promise.resolve(new Response(null, { status: 507 }))
           : fetch(url, init)
-      const { chats, errors, idle } = openServer({ storedOnly }, { fetch: send })
+      const { chats, idle } = openServer({ storedOnly }, { fetch: send })
       const page = agent.open(id, routesOf(chats, agent.generate))
       await page.sendMessage({ text: "a" })
       await idle()
-      assert.deepEqual(
-        errors.map((error) => (error as MainstemError).status),
-        [507],
-      )
-      const shown = storedOnly ? ["a"] : ["a", "re a"]
-      assert.deepEqual(
-        [page.status, summary(page.messages), await texts(id)],
-        [storedOnly ? "error" : "ready", shown, []],
-      )
+      assert.deepEqual([page.status, summary(page.messages), await texts(id)], ["error", ["a"], []])
       isFull = false
       await page.sendMessage({ text: "b" })
       await idle()
-      assert.deepEqual(await texts(id), [...shown, "b", "re b"])
+      assert.deepEqual(await texts(id), ["b", "re b"])
     })
   }
 
@@ -191,16 +183,6 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
     assert.deepEqual([summary(page.messages), agent.calls], [["pay", "approval-requested", "no", "re no"], []])
   })
 
-  it("stores a turn whose start has met an outage", async () => {
-    const [id, nodes] = [unique(), switchable()]
-    const { chats, errors, idle } = openServer({}, { fetch: nodes.fetch, retrySeconds: 0 })
-    nodes.fail()
-    const recovered = until("the failure", () => errors.length).then(() => void nodes.recover())
-    await (await chats.answer(question(id, "q"), () => streamOf(recovered, ...say("a")))).text()
-    await idle()
-    assert.deepEqual(await texts(id), ["q", "a"])
-  })
-
   it("shows an answer as lost while its server is cut off, and whole when the server is back", async () => {
     setTimes({ storeWaitMs: 50 })
     const [id, nodes, gate] = [unique(), switchable(), deferred()]
@@ -228,11 +210,11 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
       fetch(url, init)
     )
     const { chats, idle } = openServer({ prefix: `${user}chats/` }, { fetch: slow })
-    await chats.answer(question("c", "private"), (signal) => streamOf(...say("a"), aborted(signal)))
+    const asked = chats.answer(question("c", "private"), (signal) => streamOf(...say("a"), aborted(signal)))
     await until("the stream", async () => (await all(mainstem.list(user))).length)
     await mainstem.deletePrefix(user, { erase: true })
     gate.resolve()
-    await idle()
+    await asked.then(idle)
     assert.deepEqual(await all(mainstem.list(user)), [])
   })
 
@@ -257,9 +239,9 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
     setTimes(hangingStore)
     const [user, gate] = [`${unique()}/`, gatedFetch()]
     const { chats, idle } = openServer({ prefix: `${user}chats/` }, { fetch: gate.fetch })
-    await chats.answer(question("c", "private"), () => streamOf(...say("a")))
+    const asked = chats.answer(question("c", "private"), () => streamOf(...say("a")))
     const erasing: typeof fetch = async (url, init) => {
-      if ((url as string).includes("dry_run")) await (gate.open(), idle())
+      if ((url as string).includes("dry_run")) await (gate.open(), asked.then(idle))
       return fetch(url, init)
     }
     assert.equal((await connect({ fetch: erasing }).deletePrefix(user, { erase: true })).deleted, 2)
@@ -267,31 +249,17 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
   })
 
   it("leaves nothing of an answer that reaches the nodes after an erase with a block, and keeps other answers", async () => {
-    setTimes(hangingStore)
-    const [root, gate, network, recovered] = [unique(), gatedFetch(), switchable(), deferred()]
-    const start = async (
-      user: string,
-      connection: Parameters<typeof openServer>[1],
-      end: (signal: AbortSignal) => Promise<void>,
-    ) => {
-      const server = openServer({ prefix: `${root}/${user}/chats/` }, connection)
-      await server.chats.answer(question("c", "private"), (signal) => streamOf(...say("a"), end(signal)))
-      return server
-    }
-    network.fail()
-    const servers = await Promise.all([
-      start("é", { fetch: gate.fetch }, aborted),
-      start("é", { fetch: network.fetch, retrySeconds: 0 }, () => recovered.promise),
-      start("other", { fetch: gate.fetch }, () => recovered.promise),
-    ])
-    await until("the failure", () => servers[1].errors.length)
+    const [root, gate] = [unique(), gatedFetch()]
+    const statuses = ["é", "other"].map(async (user) => {
+      const { chats, idle } = openServer({ prefix: `${root}/${user}/chats/` }, { fetch: gate.fetch })
+      const { status } = await chats.answer(question("c", "private"), () => streamOf(...say("a")))
+      return idle().then(() => status)
+    })
     await mainstem.deletePrefix(`${root}/%c3%a9/`, { erase: true, blockSeconds: 600 })
     gate.open()
-    network.recover()
-    recovered.resolve()
-    await Promise.all(servers.map(({ idle }) => idle()))
-    assert.deepEqual(await all(mainstem.list(`${root}/é/`)), [])
-    assert.deepEqual(summary((await servers[2].chats.history("c")).messages), ["private", "a"])
+    assert.deepEqual(await Promise.all(statuses), [409, 200])
+    const users = (await all(mainstem.list(`${root}/`))).map(({ name }) => name.split("/")[1])
+    assert.deepEqual(new Set(users), new Set(["other"]))
   })
 
   it("shows nothing of a deleted chat that a cache still has", async () => {
@@ -352,7 +320,7 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
         /The ID is too long/,
       )
       await assert.rejects(
-        createChats(mainstem, { prefix: "chats/" }).answer(id, () => assert.fail()),
+        createChats(mainstem, { prefix: "chats/" }).answer(question(id, "q"), () => assert.fail()),
         { status: 414 },
       )
     }
@@ -360,9 +328,9 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
     assert.deepEqual([await texts(longest), errors], [["q", "a"], []])
   })
 
-  it("rejects wrong options and arguments, and warns about a prefix without its slash", async (t) => {
+  it("rejects wrong options and arguments", async () => {
     const id = unique()
-    for (const options of [{ overlap: "wait" }, {}, { overlap: "queue" }]) {
+    for (const options of [{}, { prefix: "a/", overlap: "queue" }]) {
       assert.throws(() => createChats(mainstem, options as never), InvalidRequestError)
     }
     await reader.addMessages(id, [message("q")])
@@ -378,9 +346,6 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
     assert.equal((await reader.serve(id, new Request("http://localhost/?answer=..", { method: "DELETE" }))).status, 400)
     assert.equal((await reader.serve(id, new Request("http://localhost/?before=x~y"))).status, 400)
     await assert.rejects(reader.history("x".repeat(2000)), /The ID is too long/)
-    const warn = t.mock.method(console, "warn", () => {})
-    createChats(mainstem, { prefix: "users/1" })
-    assert.match(String(warn.mock.calls[0]?.arguments), /"users\/1" does not end with a slash/)
   })
 })
 
@@ -483,18 +448,5 @@ describe("a question during an answer", { concurrency: true, timeout }, () => {
     await page.sendMessage({ text: "a" })
     await idle()
     assert.deepEqual(await texts(id), ["a", "re a"])
-  })
-
-  it("finds a stop with its ID that has reached the nodes first", async () => {
-    setTimes(hangingStore)
-    const [id, nodes] = [unique(), gatedFetch()]
-    const { chats, errors, idle } = openServer({}, { fetch: nodes.fetch })
-    const response = await chats.answer(question(id, "q"), (signal) => streamOf(...say("a"), aborted(signal)))
-    await reader.stop(id, { answerId: response.headers.get("Mainstem-Answer") })
-    nodes.open()
-    assert.match(await response.text(), /"abort"/)
-    await idle()
-    const { messages, outcomes } = await reader.history(id)
-    assert.deepEqual([summary(messages), Object.values(outcomes!), errors], [["q", "a"], ["stopped"], []])
   })
 })

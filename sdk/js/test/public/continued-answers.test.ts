@@ -88,7 +88,7 @@ describe("continueAnswer", { concurrency: 4, timeout: 2 * timeout }, () => {
     "outlasts a crash of the run that continues",
     withTabs(async (site, open) => {
       const worker = failingWorker(1)
-      const first = site.add(worker.generate)
+      const first = site.add(worker.generate, {}, { modelRetrySeconds: 0 })
       const tab = open()
       await tab.chat.send({ text: "q" })
       await tab.rests("q", firstStep)
@@ -116,8 +116,11 @@ describe("continueAnswer", { concurrency: 4, timeout: 2 * timeout }, () => {
         stopWhen: stepCountIs(2),
         prepareStep: (step: { stepNumber: number }) => void numbers.push(step.stepNumber),
       }
-      site.add((signal, messages, run) =>
-        worker.generate(signal, messages, { ...run, prepare: (options) => run.prepare({ ...options, ...own }) }),
+      site.add(
+        (signal, messages, run) =>
+          worker.generate(signal, messages, { ...run, prepare: (options) => run.prepare({ ...options, ...own }) }),
+        {},
+        { modelRetrySeconds: 0 },
       )
       const tab = open()
       await tab.chat.send({ text: "q" })

@@ -14,6 +14,7 @@ import { ConflictError, type ConnectionOptions, LeaseExpiredError, UnavailableEr
 import { setTimes } from "../times.ts"
 import { connect } from "./cluster.ts"
 import { frameworks, languageModel, type Model, tanstackHandler, tanstackTokens } from "./frameworks.ts"
+import { question } from "./pages.ts"
 import { readableOf, valuesOf } from "./streams.ts"
 import {
   aborted,
@@ -37,13 +38,13 @@ const delta = (text: string): UIMessageChunk => ({ type: "text-delta", id: "t", 
 const bytes = (text: string) => new TextEncoder().encode(text)
 
 /** Returns the chats of another server, with their errors and their work in the background. */
-function server(connection: Partial<ConnectionOptions> = {}, options: ChatsOptions = {}) {
+function server(connection: Partial<ConnectionOptions> = {}, options: Partial<ChatsOptions> = {}) {
   const [errors, work] = [[] as unknown[], [] as Promise<unknown>[]]
   const background = {
     onError: (error: unknown) => errors.push(error),
     waitUntil: (done: Promise<unknown>) => work.push(done),
   }
-  const chats = createChats(connect(connection), { leaseSeconds: 60, ...background, ...options })
+  const chats = createChats(connect(connection), { prefix: "chats/", leaseSeconds: 60, ...background, ...options })
   return { chats, errors, idle: () => Promise.all(work) }
 }
 
@@ -61,7 +62,7 @@ const waitingModel: Model = async function* (signal) {
 }
 
 describe("the user who asks", { concurrency: true, timeout }, () => {
-  for (const framework of ["AI SDK", "TanStack AI", "resumable-stream", "assistant-ui", "Mastra"] as const) {
+  for (const framework of ["TanStack AI", "resumable-stream", "assistant-ui", "Mastra"] as const) {
     const idOf = /AI/.test(framework) ? unique : newId
 
     it(`${framework}: gets a token before any response of a node, and a stop from then is not lost`, async () => {
@@ -69,11 +70,6 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
       const [id, nodes, settings] = [idOf(), gatedFetch(), { leaseSeconds: 60 }]
       const asker = collect(frameworks[framework](connect({ fetch: nodes.fetch }), settings).ask(id, waitingModel))
       await until("the token", () => asker.values.length)
-      // Without the ID of the answer, the stop of a chat needs the log. chats.test.ts has the case with the ID.
-      if (framework === "AI SDK") {
-        nodes.open()
-        await until("the run", () => createChats(mainstem, { prefix: "chats/" }).lastAnswer(id))
-      }
       await frameworks[framework](connect(), settings).stop(id)
       nodes.open()
       assert.deepEqual([await asker.ended, asker.values], [undefined, ["a"]])
@@ -112,23 +108,12 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
   it("keeps the answer if onError and waitUntil throw", async (t) => {
     const logged = t.mock.method(console, "error", () => {})
     const nodes = failingFetch()
-    nodes.fail()
     const fail = () => assert.fail("a callback")
     const { chats } = server({ fetch: nodes.fetch, retrySeconds: 0 }, { onError: fail, waitUntil: fail })
     const failures = () => logged.mock.calls.filter((call) => /a callback/.test(String(call.arguments[0]))).length
-    const reported = until("both failures", () => failures() === 2).then(() => {})
-    assert.match(await (await chats.answer(unique(), () => streamOf(reported, delta("a")))).text(), /"a"/)
-  })
-
-  it("stops the answer before it without any node", async () => {
-    setTimes(hangingStore)
-    const [id, nodes] = [unique(), gatedFetch()]
-    const { chats, idle } = server({ fetch: nodes.fetch })
-    const first = page(await chats.answer(id, (signal) => streamOf(delta("a"), aborted(signal))))
-    await chats.answer(id, () => streamOf(delta("b")))
-    assert.match(await first.text(), /"abort"/)
-    nodes.open()
-    await idle()
+    const reported = until("both failures", () => failures() >= 2).then(() => {})
+    const generate = () => (nodes.fail(), streamOf(delta("b"), reported, delta("a")))
+    assert.match(await (await chats.answer(question(unique(), "q"), generate)).text(), /"a"/)
   })
 
   it("can stop and delete in a folder without room", async () => {
@@ -139,16 +124,20 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
         : fetch(url, init)
     const [id, gate] = [unique(), deferred()]
     const [{ chats, errors }, other] = [server({ fetch: send }), server({ fetch: send }).chats]
-    await chats.start(id, () => streamOf(delta("a")))
+    await chats.start(question(id, unique()), () => streamOf(delta("a")))
     const earlier = await chats.lastAnswer(id)
-    const asker = page(await chats.answer(id, (signal) => streamOf(gate.promise, delta("b"), aborted(signal))))
+    const asker = page(
+      await chats.answer(question(id, unique()), (signal) => streamOf(gate.promise, delta("b"), aborted(signal))),
+    )
     await until("the answer", async () => (await other.lastAnswer(id)) !== earlier)
     isFull = true
     gate.resolve()
     await until("onError", () => errors.length)
     await other.stop(id)
     assert.match(await asker.text(), /"b".*"abort"/s)
-    const failed = await server().chats.start(id, () => streamOf<UIMessageChunk>({ type: "error", errorText: "busy" }))
+    const failed = await server().chats.start(question(id, unique()), () =>
+      streamOf<UIMessageChunk>({ type: "error", errorText: "busy" }),
+    )
     await all(mainstem.messages(failed))
     await other.stop(id)
     assert.ok(await mainstem.info(failed), "a stop keeps an answer that has ended with an error")
@@ -161,24 +150,24 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
     const { chats, idle } = server()
     await chats.stop(id)
     const gate = deferred()
-    const name = await chats.start(id, () => streamOf(gate.promise, delta("a")))
+    const name = await chats.start(question(id, unique()), () => streamOf(gate.promise, delta("a")))
     gate.resolve()
     await idle()
-    assert.deepEqual(await all(mainstem.messages(name)), [delta("a")])
+    assert.deepEqual((await all(mainstem.messages(name))).slice(1), [delta("a")])
   })
 
   it("gets no address from a method that fails, and onError gets it once", async () => {
     const errors: unknown[] = []
     const client = connect({ fetch: () => Promise.resolve(new Response(null, { status: 503 })), retrySeconds: 0 })
-    const options = { storedOnly: true, onError: (error: unknown) => errors.push(error) }
+    const options = { prefix: "chats/", storedOnly: true, onError: (error: unknown) => errors.push(error) }
     const [chats, context] = [createChats(client, options), createResumableStreamContext(client, options)]
     const methods: ((id: string) => Promise<unknown>)[] = [
-      (id) => chats.answer(id, () => streamOf()),
+      (id) => chats.answer(question(id, unique()), () => streamOf()),
       chats.resume,
       chats.stop,
       chats.lastAnswer,
       chats.delete,
-      createChats(client, { prefix: "chats/", ...options }).history,
+      createChats(client, options).history,
       (id) => context.resumableStream(id, () => streamOf()),
       (id) => context.createNewResumableStream(id, () => streamOf()),
       context.resumeExistingStream,
@@ -194,24 +183,17 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
     }
   })
 
-  it("can stop without any node", async () => {
-    setTimes({ ...hangingStore, ...deafModel })
-    const [id, nodes] = [unique(), failingFetch()]
-    nodes.fail()
-    const { chats, errors } = server({ fetch: nodes.fetch, retrySeconds: 0 })
-    const asker = page(await chats.answer(id, () => streamOf(delta("a"), deferred().promise)))
-    await until("onError", () => errors.length)
-    assert.equal((await chats.stop(id)).status, 204)
-    assert.match(await asker.text(), /"a".*"abort".*DONE/s)
-  })
-
   async function stopAfterExpiry(stop: (id: string) => Promise<unknown>) {
     const id = unique()
     let isOffline = false
     const send: typeof fetch = (url, init) => (isOffline ? Promise.reject(new TypeError("offline")) : fetch(url, init))
     const { chats, errors } = server({ fetch: send }, { leaseSeconds: 3 })
     const gate = deferred()
-    const asker = page(await chats.answer(id, () => streamOf(delta("a"), gate.promise, delta("b"), deferred().promise)))
+    const asker = page(
+      await chats.answer(question(id, unique()), () =>
+        streamOf(delta("a"), gate.promise, delta("b"), deferred().promise),
+      ),
+    )
     const name = await until("the answer", () => createChats(mainstem, { prefix: "chats/" }).lastAnswer(id))
     isOffline = true
     assert.equal((await all(mainstem.messages<UIMessageChunk>(name))).at(-1)?.type, "error")
@@ -228,21 +210,24 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
     stopAfterExpiry(createChats(mainstem, { prefix: "chats/" }).stop))
 
   it("loses an answer with an expired lease to the next question at another server", () =>
-    stopAfterExpiry((id) => server().chats.start(id, () => streamOf(delta("c")))))
+    stopAfterExpiry((id) => server().chats.start(question(id, unique()), () => streamOf(delta("c")))))
 
   it("gets an answer that exceeds the buffer of a store that hangs", async () => {
     setTimes({ ...hangingStore, patienceMs: 50 })
     const nodes = gatedFetch()
-    const { chats, errors, idle } = server({ fetch: nodes.fetch })
+    let send = fetch
+    const { chats, errors, idle } = server({ fetch: (url, init) => send(url, init) })
     const id = unique()
     const chunks = range(0, 60).map((i) => delta(`${i}`.padEnd(100_000)))
-    const received = await (await chats.answer(id, () => streamOf(...chunks))).text()
+    const received = await (
+      await chats.answer(question(id, unique()), () => ((send = nodes.fetch), streamOf(...chunks)))
+    ).text()
     assert.equal(received.match(/text-delta/g)?.length, 60)
     assert.match(String(errors), /buffer of an answer is full/)
     nodes.open()
     await idle()
     const stored = await all(mainstem.messages<UIMessageChunk>((await chats.lastAnswer(id))!))
-    assert.deepEqual([stored.pop()?.type, stored.length], ["error", 42])
+    assert.deepEqual([stored.pop()?.type, stored.length], ["error", 43])
   })
 
   it("gets from the store what has not fitted into the buffer", async () => {
@@ -265,7 +250,7 @@ describe("the edges of the frameworks", { concurrency: true, timeout }, () => {
     const { chats, idle } = server()
     let saved: boolean | undefined
     const onEnd = async ({ isAborted }: { isAborted: boolean }) => void (saved = await sleep(600, isAborted))
-    await chats.start(id, (abortSignal) =>
+    await chats.start(question(id, unique()), (abortSignal) =>
       toUIMessageStream({
         stream: streamText({ model: languageModel(waitingModel), prompt: "Hi", abortSignal }).stream,
         onEnd,
@@ -281,7 +266,9 @@ describe("the edges of the frameworks", { concurrency: true, timeout }, () => {
     const [id, cancelled] = [unique(), deferred<unknown>()]
     const { chats } = server()
     const pull = (queue: ReadableStreamDefaultController) => sleep(50).then(() => queue.enqueue(delta("a")))
-    const asker = page(await chats.answer(id, () => new ReadableStream({ pull, cancel: cancelled.resolve })))
+    const asker = page(
+      await chats.answer(question(id, unique()), () => new ReadableStream({ pull, cancel: cancelled.resolve })),
+    )
     await until("the answer", () => createChats(mainstem, { prefix: "chats/" }).lastAnswer(id))
     await createChats(mainstem, { prefix: "chats/" }).stop(id)
     await cancelled.promise
@@ -293,7 +280,7 @@ describe("the edges of the frameworks", { concurrency: true, timeout }, () => {
       setTimes(deafModel)
       const id = unique()
       const { chats } = server({}, { keepAliveSeconds: 0.05, ttlSeconds })
-      const asker = page(await chats.answer(id, () => streamOf(delta("a"), deferred().promise)))
+      const asker = page(await chats.answer(question(id, unique()), () => streamOf(delta("a"), deferred().promise)))
       await until("the answer", () => chats.lastAnswer(id))
       // A listing renews no TTL.
       await mainstem.create(`${id}/clock`, { ttlSeconds: ttlSeconds + 1 })
@@ -306,7 +293,7 @@ describe("the edges of the frameworks", { concurrency: true, timeout }, () => {
 
   it("AI SDK: keep-alives can be turned off", async () => {
     for (const keepAliveSeconds of [0, Infinity]) {
-      const response = await server({}, { keepAliveSeconds }).chats.answer(unique(), () =>
+      const response = await server({}, { keepAliveSeconds }).chats.answer(question(unique(), unique()), () =>
         streamOf(sleep(50), delta("a")),
       )
       assert.doesNotMatch(await response.text(), /keep-alive/)

@@ -85,15 +85,8 @@ describe("folders", { concurrency: true, timeout }, () => {
     await mainstem.create(`${folder}a`)
   })
 
-  it("fails if a node refuses or ignores a block", async () => {
-    const old = new Response(null, { status: 204, headers: { "Stream-Extensions": "folders, labels" } })
-    for (const [status, text] of [
-      [400, /Upgrade all its nodes/],
-      [200, /is not blocked/],
-    ] as const) {
-      const answer = (method?: string) => (method === "OPTIONS" ? old : Response.json({ deleted: 0 }, { status }))
-      const client = connect({ fetch: (_, init) => Promise.resolve(answer(init?.method)) })
-      await assert.rejects(client.deletePrefix("a/", { blockSeconds: 60 }), text)
-    }
+  it("fails if a proxy drops the block", async () => {
+    const client = connect({ fetch: () => Promise.resolve(Response.json({ deleted: 0 })) })
+    await assert.rejects(client.deletePrefix("a/", { blockSeconds: 60 }), /is not blocked/)
   })
 })

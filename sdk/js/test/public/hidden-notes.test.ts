@@ -5,7 +5,7 @@ import { createToken } from "../../src/index.ts"
 import { withSite } from "./attempts.ts"
 import { connect, privateKey } from "./cluster.ts"
 import { Clerk, secret, streamsWith } from "./hidden-notes.ts"
-import { timeout } from "./support.ts"
+import { all, timeout } from "./support.ts"
 
 const tokenOf = (streams: string[], scopes: ("read" | "append" | "create" | "delete")[] = ["read"]) =>
   createToken({ privateKey, subject: "ada", streams, scopes })
@@ -81,7 +81,7 @@ describe("the notes of steps", { concurrency: 4, timeout }, () => {
   )
 
   it(
-    "stay in the run, with a warning, if the server has the token of a user",
+    "are not stored, with a report, if the server has the token of a user",
     withSite(async (site) => {
       const clerk = new Clerk()
       site.connection.token = await tokenOf(
@@ -91,23 +91,11 @@ describe("the notes of steps", { concurrency: 4, timeout }, () => {
       const first = site.add(clerk.generate)
       await clerk.crashOn(site, first)
       assert.match(first.errors.join(), /auth\.jwt\.backend_subjects/)
+      const stored = await all(site.mainstem.messages((await site.chats.lastAnswer(site.id))!, { live: false }))
+      assert.doesNotMatch(JSON.stringify(stored), /secret/i)
       await site.start(clerk.generate)
       assert.equal((await site.ended()).outcomes, undefined)
-      assert.deepEqual([clerk.hasSecret, clerk.asked], [true, [0, 1, 2, 0, 3]])
-    }),
-  )
-
-  it(
-    "cause a warning if the nodes do not protect them",
-    withSite(async (site) => {
-      const clerk = new Clerk()
-      site.connection.fetch = (url, init) =>
-        init?.method === "OPTIONS"
-          ? Promise.resolve(new Response(null, { status: 204, headers: { "Stream-Extensions": "labels" } }))
-          : fetch(url, init)
-      const first = site.add(clerk.generate)
-      await clerk.crashOn(site, first)
-      assert.match(first.errors.join(), /Upgrade the nodes/)
+      assert.deepEqual([clerk.hasSecret, clerk.asked], [true, [0, 1, 2, 0, 1, 3]])
     }),
   )
 })

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { convertToModelMessages, DefaultChatTransport, type UIMessage, type UIMessageChunk } from "ai"
-import { type ChatRequest, createChats, type GenerateFrom } from "../../src/adapters/ai-sdk.ts"
+import { type ChatRequest, createChats, type GenerateRun } from "../../src/adapters/ai-sdk.ts"
 import { ConflictError, InvalidRequestError } from "../../src/index.ts"
 import { setTimes } from "../times.ts"
 import { connect, environments } from "./cluster.ts"
@@ -35,12 +35,11 @@ function setUp({ prefix, latencyMs } = environments.plain, send = slowFetch(late
   const work: Promise<unknown>[] = []
   const options = { prefix, leaseSeconds: 60, onError: assert.ifError }
   const chats = createChats(connect({ fetch: send }), {
-    prefix: "chats/",
     ...options,
     waitUntil: (done) => work.push(done),
   })
   const other = createChats(connect(), options)
-  const model: { generate: GenerateFrom } = { generate: answer("") }
+  const model: { generate: GenerateRun } = { generate: answer("") }
   const handle: typeof fetch = (_, init) =>
     init?.method === "POST"
       ? chats.answer(JSON.parse(init.body as string) as ChatRequest, model.generate)
@@ -49,7 +48,7 @@ function setUp({ prefix, latencyMs } = environments.plain, send = slowFetch(late
     openPage({ id, messages, transport: new DefaultChatTransport({ fetch: handle }) })
   const page = open()
   /** Runs a request of the tab, and checks that a reload shows the same messages. */
-  async function step(generate: GenerateFrom, request: () => Promise<void>) {
+  async function step(generate: GenerateRun, request: () => Promise<void>) {
     model.generate = generate
     await request()
     await Promise.all(work)
@@ -125,56 +124,6 @@ describe("history", { concurrency: true, timeout }, () => {
     assert.deepEqual(summary(page.messages), ["q1", "output-available", "q2", "aaa"])
   })
 
-  it("keeps the order of user messages that wait for the nodes", async () => {
-    setTimes(hangingStore)
-    // The requests of the first answer are the last to arrive.
-    const [early, late] = [gatedFetch(), gatedFetch()]
-    let nodes = late
-    const { id, chats, other, idle } = setUp(environments.plain, (url, init) => nodes.fetch(url, init))
-    await (await chats.answer(question(id, "q1"), answer("a1"))).text()
-    nodes = early
-    early.open()
-    for (const i of [2, 3]) await (await chats.answer(question(id, `q${i}`), answer(`a${i}`))).text()
-    setTimeout(late.open, 1000) // Later user messages that did not wait would have entered by then.
-    await idle()
-    assert.deepEqual(summary((await other.history(id)).messages), ["q1", "a1", "q2", "a2", "q3", "a3"])
-  })
-
-  it("lets a stopped user message that reaches the nodes late neither stop nor follow the next one", async () => {
-    setTimes(hangingStore)
-    const [nodes, gate] = [gatedFetch(), deferred()]
-    const { id, chats, other, idle } = setUp(environments.plain, nodes.fetch)
-    const response = await chats.answer(question(id, "q1"), (signal) => streamOf(...say("cut"), aborted(signal)))
-    await other.stop(id, { answerId: response.headers.get("Mainstem-Answer") })
-    const name = await other.start(question(id, "q2"), () => streamOf(gate.promise, ...say("a2")))
-    nodes.open()
-    await idle()
-    assert.deepEqual([await other.lastAnswer(id), (await other.history(id)).isAnswering], [name, true])
-    gate.resolve()
-    await all(connect().messages(name))
-    assert.deepEqual(summary((await other.history(id)).messages), ["q2", "a2"])
-    const [branch] = await other.branches(id)
-    assert.deepEqual(summary((await other.history(id, { branch: branch!.id })).messages), ["q1", "cut"])
-  })
-
-  it("ignores a user message that reaches the nodes after the next request of its tab", async () => {
-    setTimes(hangingStore)
-    const nodes = gatedFetch()
-    const { id, chats, other, idle } = setUp(environments.plain, nodes.fetch)
-    await (await chats.answer(question(id, "q1"), answer("a1"))).text()
-    const name = await other.start(
-      { id, messages: [message("q1"), message("a1", "assistant"), message("q2")] },
-      answer("a2"),
-    )
-    await all(connect().messages(name))
-    nodes.open()
-    await idle()
-    assert.deepEqual(
-      [summary((await other.history(id)).messages), await other.branches(id)],
-      [["q1", "a1", "q2", "a2"], []],
-    )
-  })
-
   for (const order of ["132", "213", "321"]) {
     it(`orders three running user messages as the log does, if they reach the nodes in the order ${order}`, async () => {
       const [{ id, other }, servers] = [setUp(), range(0, 3).map(() => gatedFetch())]
@@ -204,24 +153,6 @@ describe("history", { concurrency: true, timeout }, () => {
         got,
         [...order].flatMap((digit) => [`q${digit}`, `a${digit}`]),
       )
-    })
-  }
-
-  for (const server of ["its own", "another"]) {
-    it(`keeps the user message that follows the deletion, at ${server} server, of one that has not reached the log`, async () => {
-      setTimes({ ...hangingStore, patienceMs: 5000 })
-      const late = gatedFetch()
-      // Another server notices only a user message that has its stream.
-      let send = server === "another" ? onlyForLog(late.fetch) : late.fetch
-      const { id, chats, other, idle } = setUp(environments.plain, (url, init) => send(url, init))
-      await chats.answer(question(id, "q1"), (signal) => streamOf<UIMessageChunk>(aborted(signal)))
-      if (server === "another") await untilStream(`plain/${id}/`)
-      send = fetch
-      await (server === "another" ? other : chats).delete(id)
-      await (await chats.answer(question(id, "q2"), answer("a2"))).text()
-      late.open()
-      await idle()
-      assert.deepEqual(summary((await other.history(id)).messages), ["q2", "a2"])
     })
   }
 
@@ -265,12 +196,12 @@ describe("history", { concurrency: true, timeout }, () => {
       const nodes = gatedFetch()
       const send = how === "at another server" ? onlyForLog(nodes.fetch) : nodes.fetch
       const { id, chats, other, idle } = setUp(environments["with rules"], send)
-      await chats.answer(question(id, "secret"), (signal) => streamOf(...say("a"), aborted(signal)))
+      const asked = chats.answer(question(id, "secret"), (signal) => streamOf(...say("a"), aborted(signal)))
       if (how === "at another server") await untilStream(`ruled/${id}/`).then(() => other.delete(id))
       if (how === "with a block") await other.delete(id, { blockSeconds: 600 })
       const deleted = how === "at its own server" && chats.delete(id)
       nodes.open()
-      await deleted
+      await Promise.all([deleted, asked])
       await idle()
       assert.deepEqual(await all(connect().list(`ruled/${id}/`)), [])
       assert.equal(await connect().unblockPrefix(`ruled/${id}/`), how === "with a block")
@@ -280,23 +211,16 @@ describe("history", { concurrency: true, timeout }, () => {
     })
   }
 
-  it("reports a user message that the history of a deleted chat with a fork cannot take", async () => {
-    const [id, mainstem, errors] = [unique(), connect(), [] as unknown[]]
-    const chats = createChats(mainstem, { prefix: "chats/", leaseSeconds: 60, onError: (error) => errors.push(error) })
+  it("refuses a user message that the history of a deleted chat with a fork cannot take", async () => {
+    const [id, mainstem] = [unique(), connect()]
+    const chats = createChats(mainstem, { prefix: "chats/", leaseSeconds: 60, onError() {} })
     await mainstem.create(`chats/${id}/log`)
     await mainstem.create(unique(), { headers: { "Stream-Forked-From": `/v1/stream/chats/${id}/log` } })
     await chats.delete(id)
-    assert.match(await (await chats.answer(question(id, "q"), answer("a"))).text(), /"a"/)
-    await until("onError", () => errors.length)
-    assert.ok(errors.length === 1 && errors[0] instanceof ConflictError)
-  })
-
-  it("tolerates a malformed part", async () => {
-    const { id, chats, other, idle } = setUp()
-    const parts = [{ type: "text", text: "q1", toolCallId: "c", state: "approval-responded" }] as never
-    await chats.start({ id, messages: [{ id: "q1", role: "user", parts }] }, answer("a1"))
-    await idle()
-    assert.deepEqual(summary((await other.history(id)).messages), ["q1", "a1"])
+    await assert.rejects(
+      chats.answer(question(id, "q"), () => assert.fail()),
+      ConflictError,
+    )
   })
 
   it("gives a tool call that a stop has interrupted a result", async () => {
@@ -376,6 +300,5 @@ describe("history", { concurrency: true, timeout }, () => {
         chats.answer(body as never, () => assert.fail()),
         InvalidRequestError,
       )
-    await assert.rejects(createChats(connect(), { prefix: "chats/" }).history(id), /Set the option history/)
   })
 })

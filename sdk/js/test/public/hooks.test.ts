@@ -37,7 +37,7 @@ it("useSharedChat takes the latest options, and carries nothing to another ID", 
   await chats.addMessages(second, [message("other")])
   const record = recording(handlerOf(chats, agent.generate))
   const Chat = ({ id, model }: { id: string; model: string }) =>
-    useSharedChat({ id, fetch: record.fetch, body: { model } })
+    useSharedChat({ id, user: null, fetch: record.fetch, body: { model } })
   const page = mount(Chat, { id: first, model: "small" })
   t.after(page.unmount)
   const shows = (text: string) =>

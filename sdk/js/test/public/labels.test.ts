@@ -56,17 +56,6 @@ describe("labels", { concurrency: true, timeout }, () => {
     }
   })
 
-  it("does not pretend that an older node has labels", async () => {
-    const responses: Record<string, () => Response> = {
-      GET: () => Response.json({ streams: [{ name: "a" }] }),
-      PATCH: () => Response.json({ reason: "MALFORMED", detail: "Stream-Earliest-Offset is missing" }, { status: 400 }),
-      OPTIONS: () => new Response(null, { status: 204, headers: { "Stream-Extensions": "patch, leases" } }),
-    }
-    const older = connect({ fetch: (_, init) => Promise.resolve(responses[init?.method ?? "GET"]!()) })
-    assert.deepEqual(await all(older.list("", { labels: { a: true } })), [])
-    await assert.rejects(older.setLabels("a", { a: "1" }), /Upgrade all its nodes/)
-  })
-
   it("lists a failed writer unlike a stopped or a complete one", async () => {
     const folder = `${unique()}/`
     const open = (name: string) => mainstem.writer(folder + name, { will: "lost", leaseSeconds: 600 })

@@ -6,13 +6,6 @@ import { setTimes } from "../times.ts"
 import { connect } from "./cluster.ts"
 import { all, timeout, unique } from "./support.ts"
 
-const probedAs = (probe: ResponseInit, retrySeconds = 0) =>
-  connect({
-    retrySeconds,
-    fetch: async (url, init) =>
-      /OPTIONS|HEAD/.test(init?.method ?? "") ? new Response(null, probe) : fetch(url, init),
-  })
-
 /**
  * Returns a client of a fake node, and the number of IDs in each part of each request. A busy real node can cause a
  * retry, which adds a request and is a duplicate of its first attempt.
@@ -92,16 +85,6 @@ describe("appends with IDs", { timeout }, () => {
     // A retry after a lost response is a duplicate too.
     assert.ok(indexes.every((index, i) => index === undefined || index === 1 + (i % 4) / 2))
     for (const name of names) assert.deepEqual(await all(mainstem.messages(name, { live: false })), [0, 2, 4])
-  })
-
-  it("wait for a successful probe, unless a proxy refuses it", async () => {
-    const [name, options] = [unique(), { id: "a", create: true }]
-    await assert.rejects(probedAs({ status: 503 }).append(name, 1, options), UnavailableError)
-    const old = probedAs({ headers: { "Stream-Extensions": "labels" } })
-    await assert.rejects(old.append(name, 1, options), /does not support message IDs/)
-    const index = await probedAs({ status: 405 }, 60).append(name, 1, options)
-    assert.ok(index === 0 || index === undefined) // A retry after a lost response is a duplicate.
-    assert.deepEqual(await all(connect().messages(name, { live: false })), [1])
   })
 
   it("fail if the server ignores the ID", async () => {

@@ -201,7 +201,7 @@ describe("a run whose model fails", { concurrency: 4, timeout }, () => {
   for (const [name, model, options, want] of [
     ["Anthropic", createAnthropic(anthropic)("claude-sonnet-4-5"), retrying, "whole"],
     ["Anthropic without an event", createAnthropic(sending())("claude-sonnet-4-5"), retrying, "whole"],
-    ["Anthropic without the option", createAnthropic(anthropic)("claude-sonnet-4-5"), {}, "half"],
+    ["Anthropic without a retry", createAnthropic(anthropic)("claude-sonnet-4-5"), { modelRetrySeconds: 0 }, "half"],
     ["the Responses API", createOpenAI(responses).responses("gpt-5"), retrying, "whole"],
     ["Chat Completions", createOpenAI(completions).chat("gpt-5"), retrying, "half"],
   ] as const) {

@@ -47,7 +47,7 @@ describe("runs.handle", { concurrency: true, timeout }, () => {
       const { runs } = site.add(new Worker().generate)
       for (const options of [undefined, {}, { prefix: undefined }, { prefix: "" }, { prefix: `${site.prefix}1` }]) {
         for (const request of [post(), new Request(url)]) {
-          const failure = { name: "InvalidRequestError", message: /needs the option prefix/ }
+          const failure = { name: "InvalidRequestError", message: /option prefix is missing/ }
           await assert.rejects(runs.handle(request, options as { prefix: string }), failure)
         }
       }

@@ -884,7 +884,7 @@ describe("the limits of runs", { concurrency: 4, timeout }, () => {
     for (const missing of [...scopes, undefined]) {
       const token = await createToken({
         privateKey,
-        streams: ["runs/**"],
+        streams: ["runs/**", "chats/**"],
         scopes: scopes.filter((scope) => scope !== missing),
       })
       const runs = createRuns(createChats(connect({ token }), { prefix: "chats/" }), answer("a"), {
@@ -922,28 +922,21 @@ describe("the limits of runs", { concurrency: 4, timeout }, () => {
   )
 
   it(
-    "names a missing right for the chats at the start, or else at a takeover",
+    "names a missing right for the chats at the start",
     withSite(async (site) => {
       const token = await createToken({
         privateKey,
         streams: ["runs/**"],
         scopes: ["read", "append", "create", "delete"],
       })
-      const errors: unknown[] = []
       const create = (options: object) => {
         const chats = createChats(connect({ token }), {
           prefix: "chats/",
-          onError: (error) => errors.push(error),
           ...options,
         })
         return createRuns(chats, answer("a"), { folder: site.folder })
       }
       await assert.rejects(create({ prefix: site.prefix }).start(), /Runs need the scopes .* for sites\//)
-      const runs = create({})
-      await runs.start()
-      await site.crash((await inTool(site)).first)
-      await until("the error", () => errors.length).finally(() => runs.handOver())
-      assert.match(String(errors[0]), /cannot continue a run/)
     }),
   )
 

@@ -420,7 +420,10 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     let prompt = ""
     const generate: GenerateRun = (_, messages) => ((prompt = JSON.stringify(messages)), streamOf(...say("nice")))
     const { id, open, routes } = setUp(t, { generate })
-    const [photo, records] = [randomBytes(3_000_000), [recording(routes), recording(routes)]]
+    const [photo, records] = [
+      randomBytes(3_000_000).fill("ffd8ff", 0, 3, "hex"),
+      [recording(routes), recording(routes)],
+    ]
     const [laptop, phone] = records.map((record) => open({}, record.fetch)) as [Device, Device]
     const fileOf = ({ state }: Device) => state.messages[0]!.parts[0] as FileUIPart
     const sent = laptop.chat.send({
@@ -644,7 +647,7 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
       if (init?.method === "PUT" || init?.method === "POST") logins.add(new Headers(init.headers).get("Authorization"))
       return record.fetch(url, init)
     }
-    const options = { id, fetch, storage: memory() }
+    const options = { id, user: null, fetch, storage: memory() }
     const title = new SharedChat({ ...options, headers: { Authorization: "title" }, tools: { look: () => "seen" } })
     const panel = new SharedChat({ ...options, headers: { Authorization: "panel" }, body: { model: "private" } })
     t.after(title.subscribe(() => {}))

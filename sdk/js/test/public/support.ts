@@ -6,7 +6,7 @@ export async function until<T>(
   what: string,
   check: () => T | Promise<T>,
 ): Promise<Exclude<T, false | undefined | null>> {
-  for (const deadline = Date.now() + 90_000; Date.now() < deadline; await sleep(25)) {
+  for (const deadline = Date.now() + 20_000; Date.now() < deadline; await sleep(25)) {
     const result = await check()
     if (result) return result as Exclude<T, false | undefined | null>
   }
@@ -108,7 +108,7 @@ export function aborted(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => (signal.aborted ? resolve() : signal.addEventListener("abort", () => resolve())))
 }
 
-export const timeout = 240_000
+export const timeout = 60_000
 
 /** The models of all adapters run at once. If they are faster than a busy machine, their readers never catch up. */
 export const tokenPause = 300

@@ -45,16 +45,6 @@ describe("writer", { concurrency: true, timeout }, () => {
     await assert.rejects(mainstem.writer(name), { ...expected, causeCode: "CLOSED" })
   })
 
-  it("finds a finished answer although an older node names no cause", async () => {
-    const mismatch = () => Response.json({ reason: "CONFIG_MISMATCH", detail: "it differs" }, { status: 409 })
-    const older = connect({ fetch: async (url, init) => (init?.method === "PUT" ? mismatch() : fetch(url, init)) })
-    const name = unique()
-    await mainstem.create(name)
-    await assert.rejects(older.create(name), /it differs/)
-    await mainstem.stop(name)
-    await assert.rejects(older.create(name), /is closed\. Use a new name/)
-  })
-
   it("stores each message once although each response is lost", async () => {
     const writer = await connect({ fetch: losingFetch() }).writer(unique())
     for (const i of range(0, 5)) await writer.write(i)
@@ -124,25 +114,18 @@ describe("writer", { concurrency: true, timeout }, () => {
     assert.deepEqual(await all(mainstem.messages(writer.name)), ["lost"])
   })
 
-  for (const isOld of [false, true]) {
-    it(`leaves a new stream with the name of its own alone${isOld ? ", also with older nodes" : ""}`, async () => {
-      const replaced = deferred()
-      const send: typeof fetch = async (url, init) => {
-        if (init?.method !== "PUT") return replaced.promise.then(() => fetch(url, init))
-        const put = await fetch(url, init)
-        const response = new Response(put.body, put)
-        if (isOld) response.headers.delete("Stream-Incarnation")
-        return response
-      }
-      const writer = await connect({ fetch: send }).writer(unique(), { will: "lost", leaseSeconds: 3600 })
-      await mainstem.delete(writer.name)
-      await mainstem.create(writer.name)
-      replaced.resolve()
-      await until("the abort or a heartbeat", async () => writer.signal.aborted || (await leaseOf(writer.name)))
-      await assert.rejects(writer.close("late"), ConflictError)
-      assert.deepEqual([await leaseOf(writer.name), (await mainstem.info(writer.name))?.nextIndex], [null, 0])
-    })
-  }
+  it(`leaves a new stream with the name of its own alone`, async () => {
+    const replaced = deferred()
+    const send: typeof fetch = (url, init) =>
+      init?.method === "PUT" ? fetch(url, init) : replaced.promise.then(() => fetch(url, init))
+    const writer = await connect({ fetch: send }).writer(unique(), { will: "lost", leaseSeconds: 3600 })
+    await mainstem.delete(writer.name)
+    await mainstem.create(writer.name)
+    replaced.resolve()
+    await until("the abort or a heartbeat", async () => writer.signal.aborted || (await leaseOf(writer.name)))
+    await assert.rejects(writer.close("late"), ConflictError)
+    assert.deepEqual([await leaseOf(writer.name), (await mainstem.info(writer.name))?.nextIndex], [null, 0])
+  })
 
   it("stores not even its first message in a new stream with the name of its own", async () => {
     const ends = [(writer: Writer) => writer.write("erased"), (writer: Writer) => writer.fail()]

@@ -109,7 +109,7 @@ export class Log {
     this.#mainstem = mainstem
     this.#name = name
     this.offset = page?.offset
-    if (page?.messages.length && page.index === undefined) throw needsUpgrade()
+    if (page?.messages.length && page.index === undefined) throw notNumbered()
     this.#storedLength = (page?.index ?? 0) + (page?.messages.length ?? 0)
     this.#length = this.#storedLength
     page?.messages.forEach((entry, i) => this.#entries.set(page.index! + i, entry))
@@ -341,8 +341,6 @@ export class Log {
   async #send(method: string, body: string, headers: Record<string, string>): Promise<Response> {
     const init = { method, body, headers: { "Content-Type": "application/json", ...headers } }
     const response = await this.#mainstem.fetch(this.#mainstem.url(this.#name), init)
-    const reason = response.status === 503 && (await errorOf(response.clone(), method)).reason
-    if (reason === "UPGRADE_UNFINISHED") throw needsUpgrade()
     return response
   }
 
@@ -391,8 +389,8 @@ function parse(text: string): Entry | undefined {
   }
 }
 
-function needsUpgrade(): Error {
-  const text = "Chats need Mainstem 0.2.0 or later on all nodes. Upgrade them."
+function notNumbered(): Error {
+  const text = "The log has no numbers of messages yet. Try again."
   return new UnavailableError(text, { status: 503, reason: "UPGRADE_UNFINISHED" })
 }
 
