@@ -16,9 +16,6 @@ type Section struct {
 // Entry is a page in the index. Group is the heading above it within its section. Group and Topics can be empty.
 type Entry struct{ Path, Title, Topics, Group string }
 
-// Internals names the section of the pages for those who work on the packages.
-const Internals = "Internals"
-
 // pastPages describe earlier versions. A coding assistant that reads them would write new code for old interfaces.
 var pastPages = []string{"releases.md"}
 
@@ -31,8 +28,7 @@ const llmsIntro = `# Mainstem
 > Its packages for JavaScript and Python make the answers and chats of AI applications resumable.
 
 [These pages](docs/README.md) describe the version of this node. ` + "`mainstem docs PAGE`" + ` prints them too.
-[llms-full.txt](llms-full.txt) has all pages in one file, except the older interfaces, the releases,
-and those below "` + Internals + `".
+[llms-full.txt](llms-full.txt) has all pages in one file, except that on releases.
 `
 
 var (
@@ -79,7 +75,7 @@ func Index() []Section {
 func FullTextPages() (pages []string) {
 	for _, section := range Index() {
 		for _, e := range section.Entries {
-			if section.Name != Internals && !slices.Contains(pastPages, e.Path) {
+			if !slices.Contains(pastPages, e.Path) {
 				pages = append(pages, e.Path)
 			}
 		}

@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-// runWriter stores runs as docs/chat-format.md describes them.
+// runWriter stores runs as docs/design/chat-format.md describes them.
 type runWriter struct {
 	t           *testing.T
 	base, token string

@@ -101,12 +101,10 @@ func TestEachLinkInMarkdownHasATarget(t *testing.T) {
 	}
 	reached := crawl(t, "/"+llmsIndex, load)
 	wantAllPages(t, reached, ".md")
-	if got, want := strings.Count(reached["/"+llmsFull], "<h1>"), len(docs.Pages())-1-len(internals)-len(pastPages); got != want {
+	if got, want := strings.Count(reached["/"+llmsFull], "<h1>"), len(docs.Pages())-1-len(pastPages); got != want {
 		t.Errorf("got %d pages in one file, want %d", got, want)
 	}
 }
-
-var internals = []string{"chat-format.md", "chat-routes.md", "session-format.md"}
 
 var pastPages = []string{"releases.md"}
 
@@ -126,7 +124,7 @@ func TestPagesAboutThePastAreServedButNotInTheWholeText(t *testing.T) {
 func TestTheWholeTextHasOnlyThePagesForUsers(t *testing.T) {
 	text := get("GET", "/"+llmsFull, "*/*").Body.String()
 	for _, page := range docs.Pages() {
-		want := page != docs.Contents && !slices.Contains(internals, page) && !slices.Contains(pastPages, page)
+		want := page != docs.Contents && !slices.Contains(pastPages, page)
 		if got := strings.Contains(text, "<!-- "+folder+page+" -->"); got != want {
 			t.Errorf("%s: got %v, want %v", page, got, want)
 		}

@@ -1,5 +1,5 @@
 // @ts-check
-// Reads a chat or a single answer, and changes nothing. docs/chat-format.md describes the streams.
+// Reads a chat or a single answer, and changes nothing. docs/design/chat-format.md describes the streams.
 import { ChatMessage, listOf } from "./answer.js"
 import { getStreams, request, streamPath } from "./api.js"
 import { parse, split } from "./messages.js"

@@ -1,5 +1,6 @@
 // @ts-check
-// The inner streams of the packages, which lists hide by default. docs/chat-format.md and docs/session-format.md name them.
+// The inner streams of the packages, which lists hide by default. docs/design/chat-format.md and
+// docs/design/session-format.md name them.
 import { h } from "./dom.js"
 
 const PART_OF_CHAT = /^(.*\/)(?:answers|files|claims)\/[^/]*$/, LEASE = /\/[0-9a-f]{32}\.(\d+|new)$/, SUBAGENT = /\/subagents%2F[^/]*$/

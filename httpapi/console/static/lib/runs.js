@@ -1,5 +1,6 @@
 // @ts-check
-// The runs of agents in a folder, and their stop. The rules are those of cmd/mainstem/runs; see docs/chat-format.md.
+// The runs of agents in a folder, and their stop. The rules are those of cmd/mainstem/runs; see
+// docs/design/chat-format.md.
 import { getJSON, getStreams, streamPath, write } from "./api.js"
 import { findStream, runName } from "./chat.js"
 

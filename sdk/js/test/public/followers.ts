@@ -1,4 +1,4 @@
-// A tab that applies changes as docs/chat-routes.md says, and the steps of sdk/chat-scenarios.json that use the
+// A tab that applies changes as docs/design/tab-protocol.md says, and the steps of sdk/chat-scenarios.json that use the
 // routes.
 import assert from "node:assert/strict"
 import type { UIMessage } from "ai"

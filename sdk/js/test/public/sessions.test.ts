@@ -230,7 +230,7 @@ describe("OpenAISession", { timeout, concurrency: 4 }, () => {
 
   it("reads the sample of the format", async () => {
     const options = folder()
-    const entries = [...read("session-format.md").matchAll(/^\d {2}(.*)/gm)].map(
+    const entries = [...read("design/session-format.md").matchAll(/^\d {2}(.*)/gm)].map(
       (match) => JSON.parse(match[1]!) as unknown,
     )
     await mainstem.appendAll(`${options.prefix}s`, entries, { create: true })

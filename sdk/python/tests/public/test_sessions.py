@@ -234,7 +234,7 @@ async def test_a_compaction_of_the_sdk_is_one_append(proxy: Proxy, connect: Conn
 
 
 async def test_the_sample_of_the_format(client: Mainstem, name: str) -> None:
-    lines = re.findall(r"^\d  (.*)", (ROOT / "docs/session-format.md").read_text(), re.MULTILINE)
+    lines = re.findall(r"^\d  (.*)", (ROOT / "docs/design/session-format.md").read_text(), re.MULTILINE)
     await client.append_all(f"{name}/s", map(json.loads, lines), create=True)
     assert await OpenAISession(client, "s", prefix=f"{name}/").get_items() == [{"text": "A"}, {"text": "C"}]
 

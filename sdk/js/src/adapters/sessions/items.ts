@@ -1,5 +1,5 @@
-// A list of JSON values in one stream. docs/session-format.md is its specification. The stream is a log like that of a
-// chat, which splits large entries and stores each change once or not at all.
+// A list of JSON values in one stream. docs/design/session-format.md is its specification. The stream is a log like
+// that of a chat, which splits large entries and stores each change once or not at all.
 import { toBase64 } from "../../base64.ts"
 import { type Entry, isDamage, Log } from "../../chats/log/log.ts"
 import { GoneError, InvalidRequestError, MainstemError, NotFoundError, UnavailableError } from "../../errors.ts"

@@ -1,4 +1,4 @@
-// How a server takes a run whose lease stream is closed. docs/chat-format.md has the records.
+// How a server takes a run whose lease stream is closed. docs/design/chat-format.md has the records.
 //
 // For a closed stream `KEY.N`, a server takes these steps:
 //

@@ -1,4 +1,4 @@
-// The entries of a log from which messages are built. docs/chat-format.md is their specification.
+// The entries of a log from which messages are built. docs/design/chat-format.md is their specification.
 import type { UIMessage } from "ai"
 
 /** [How an answer has ended](chat-behaviour.md#how-an-answer-ends). */

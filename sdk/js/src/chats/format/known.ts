@@ -1,5 +1,5 @@
 // Each attempt repeats the events that it keeps. A tab that has them gets references instead. Both sides reduce the
-// records so far to the kept events, and a reference names a range of these. docs/chat-routes.md specifies it.
+// records so far to the kept events, and a reference names a range of these. docs/design/tab-protocol.md specifies it.
 import { typeOf } from "./fields.ts"
 import { KeptEvents } from "./kept-events.ts"
 import { controlOf, isAttempt } from "./records.ts"

@@ -1,4 +1,5 @@
-// What the end of a run says about its calls without a result. docs/chat-format.md has the texts, in "Tools at a stop".
+// What the end of a run says about its calls without a result. docs/design/chat-format.md has the texts, in "Tools at a
+// stop".
 //
 // The writer of a stopped run adds its end at once, with the field `running` if a tool goes on. It waits up to 5 s for
 // the results, and then replaces this `end` with one that has them, and lacks the field. A client that takes the `end`

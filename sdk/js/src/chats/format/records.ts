@@ -5,7 +5,7 @@ import { incompleteText } from "../../adapters/texts.ts"
 import type { Overlap } from "./options.ts"
 import type { ChatRequest } from "./request.ts"
 
-/** The field `job` of the first record. docs/chat-format.md describes it. */
+/** The field `job` of the first record. docs/design/chat-format.md describes it. */
 export interface Job {
   incarnation: string
   deadline: number

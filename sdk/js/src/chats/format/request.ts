@@ -16,7 +16,7 @@ export interface ChatRequest<M extends UIMessage = UIMessage> {
   seen?: string[] | undefined
   /**
    * `answerId` lets a browser [repeat its request](chat-routes.md#repeat-a-request), and `continues`
-   * [continues the last answer](chat-routes.md#continue-an-answer).
+   * [continues the last answer](chat-behaviour.md#continuing-an-incomplete-answer).
    */
   mainstem?: { answerId?: string | undefined; continues?: boolean | undefined } | undefined
 }

@@ -1,4 +1,4 @@
-// The log of a chat. docs/chat-format.md is its specification.
+// The log of a chat. docs/design/chat-format.md is its specification.
 import type { UIMessage } from "ai"
 import {
   ConflictError,

@@ -11,7 +11,7 @@ import { versionsOf } from "../log/versions.ts"
 import type { Chat } from "./chat.ts"
 import { lastPage, lastTurns, pageEntries, type PageLimits, pageTurns, type Shown, withEnd } from "./history.ts"
 
-/** The difference from an earlier position. docs/chat-routes.md says how a tab applies it. */
+/** The difference from an earlier position. docs/design/tab-protocol.md says how a tab applies it. */
 export interface Changes extends Omit<HistoryPage, "before" | "outcomes" | "versions"> {
   keep: string
   deleted?: string[]

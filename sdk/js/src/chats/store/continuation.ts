@@ -1,5 +1,5 @@
 // Prepares an incomplete answer for a run that continues it. Its last end gives way to one that has only the finished
-// steps. docs/chat-format.md has the entries, in "Continue an answer".
+// steps. docs/design/chat-format.md has the entries, in "Continue an answer".
 //
 // The second `end` has no `afterError`, and these events:
 //

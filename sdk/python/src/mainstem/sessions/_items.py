@@ -1,4 +1,4 @@
-"""A list of JSON values in one stream. docs/session-format.md is its specification.
+"""A list of JSON values in one stream. docs/design/session-format.md is its specification.
 
 The stream is a log like that of a chat, which splits large entries and stores each change once or not at all.
 """

@@ -1,4 +1,4 @@
-"""A tab that applies changes as docs/chat-routes.md says, and the steps of the scenarios that use the routes."""
+"""A tab that follows docs/design/tab-protocol.md, and the steps of the scenarios that use the routes."""
 
 import json
 from collections.abc import Callable
@@ -19,7 +19,7 @@ async def poll(worker: Any, after: str = "", path: str = "/chat/c/stream", **mor
 
 
 async def state_of(client: Mainstem, chat: str) -> View:
-    """Returns the state at the end of a log, as docs/chat-format.md describes it."""
+    """Returns the state at the end of a log, as docs/design/chat-format.md describes it."""
     entries = (await client.page(f"{chat}/log", limit=1)).messages if await client.info(f"{chat}/log") else []
     return entries[-1].get("state", {}) if entries else {}
 

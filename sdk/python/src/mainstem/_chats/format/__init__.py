@@ -1,1 +1,1 @@
-"""The values of docs/chat-format.md. No file here sends a request."""
+"""The values of docs/design/chat-format.md. No file here sends a request."""

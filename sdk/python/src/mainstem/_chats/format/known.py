@@ -1,7 +1,7 @@
 """Each attempt repeats the events that it keeps. A tab that has them gets references instead.
 
 Both sides reduce the records so far to the kept events, and a reference names a range of these. known.ts has the side
-of the tab, and docs/chat-routes.md the specification.
+of the tab, and docs/design/tab-protocol.md the specification.
 """
 
 from typing import Any

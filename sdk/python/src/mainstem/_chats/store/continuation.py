@@ -1,7 +1,7 @@
 """Prepares an incomplete answer for a run that continues it.
 
-Its last end gives way to one that has only the finished steps. docs/chat-format.md has the entries, in "Continue an
-answer", and sdk/js/src/chats/store/continuation.ts has the rules.
+Its last end gives way to one that has only the finished steps. docs/design/chat-format.md has the entries, in
+"Continue an answer", and sdk/js/src/chats/store/continuation.ts has the rules.
 """
 
 from contextlib import aclosing, suppress
