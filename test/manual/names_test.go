@@ -175,10 +175,10 @@ func TestPagesNamedInSourcesExist(t *testing.T) {
 	}
 }
 
-// TestCodeInTheArchitectureExists checks the names of the form Type.method and package.Name in docs/ARCHITECTURE.md.
+// TestCodeInTheArchitectureExists checks the names of the form Type.method and package.Name in the walks of the server.
 func TestCodeInTheArchitectureExists(t *testing.T) {
 	declared := declaredNames(t)
-	server, _ := splitArchitecture(t)
+	server := readDoc(t, "docs/ARCHITECTURE.md") + readDoc(t, "docs/design/walks.md")
 	names := regexp.MustCompile("`(\\w+\\.\\w+)`").FindAllStringSubmatch(server, -1)
 	if len(names) < 20 {
 		t.Fatalf("found %d names: the test looks at the wrong place", len(names))
@@ -186,7 +186,7 @@ func TestCodeInTheArchitectureExists(t *testing.T) {
 	for _, m := range names {
 		library := slices.Contains([]string{"io.Reader", "http.DefaultServeMux", "raft.BatchingFSM"}, m[1])
 		if !library && filepath.Ext(m[1]) != ".go" && !declared[m[1]] {
-			t.Errorf("docs/ARCHITECTURE.md names %s, which does not exist", m[0])
+			t.Errorf("a walk names %s, which does not exist", m[0])
 		}
 	}
 }

@@ -11,19 +11,11 @@ import (
 	"mainstem/test/harness"
 )
 
-// splitArchitecture returns docs/ARCHITECTURE.md without its section on the chats, and this section.
-func splitArchitecture(t *testing.T) (server, chats string) {
-	before, rest, found := strings.Cut(readDoc(t, "docs/ARCHITECTURE.md"), "\n## The chats in JavaScript and Python\n")
-	if !found {
-		t.Fatal("docs/ARCHITECTURE.md has no section on the chats")
-	}
-	chats, after, _ := strings.Cut(rest, "\n## ")
-	return before + after, chats
-}
+const chatWalks = "docs/design/chat-walks.md"
 
 // TestCodeInTheWalksOfChatsExists checks that each cell of a walk names a file, and then only names that it defines.
 func TestCodeInTheWalksOfChatsExists(t *testing.T) {
-	_, chats := splitArchitecture(t)
+	chats := readDoc(t, chatWalks)
 	steps := regexp.MustCompile(`(?m)^\| \d+\. [^|]+\|([^|]*)\|([^|]*)\|$`).FindAllStringSubmatch(chats, -1)
 	if len(steps) < 20 {
 		t.Fatalf("found %d steps: the test looks at the wrong place", len(steps))
@@ -40,13 +32,13 @@ func TestCodeInTheWalksOfChatsExists(t *testing.T) {
 			}
 			source, err := os.ReadFile(filepath.Join(harness.Root(t), language.folder, spans[0][1]))
 			if err != nil {
-				t.Errorf("docs/ARCHITECTURE.md: %v", err)
+				t.Errorf("%s: %v", chatWalks, err)
 				continue
 			}
 			for _, span := range spans[1:] {
 				for name := range strings.SplitSeq(span[1], ".") {
 					if !regexp.MustCompile(strings.Replace(language.definition, "NAME", name, 1)).Match(source) {
-						t.Errorf("docs/ARCHITECTURE.md: %s does not define %s", spans[0][1], name)
+						t.Errorf("%s: %s does not define %s", chatWalks, spans[0][1], name)
 					}
 				}
 			}
@@ -56,9 +48,9 @@ func TestCodeInTheWalksOfChatsExists(t *testing.T) {
 
 // TestArchitectureNamesTheFilesOfAttempts checks the table that compares this folder in both languages.
 func TestArchitectureNamesTheFilesOfAttempts(t *testing.T) {
-	_, chats := splitArchitecture(t)
-	_, table, _ := strings.Cut(chats, "\n### The files of attempts\n")
-	table, _, _ = strings.Cut(table, "\n### ")
+	chats := readDoc(t, chatWalks)
+	_, table, _ := strings.Cut(chats, "\n## The files of attempts\n")
+	table, _, _ = strings.Cut(table, "\n## ")
 	for extension, folder := range map[string]string{".ts": "sdk/js/src/chats", ".py": "sdk/python/src/mainstem/_chats"} {
 		root := os.DirFS(filepath.Join(harness.Root(t), folder))
 		files, err := fs.Glob(root, "attempts/[^_]*"+extension)
@@ -67,12 +59,12 @@ func TestArchitectureNamesTheFilesOfAttempts(t *testing.T) {
 		}
 		for _, file := range files {
 			if !strings.Contains(table, "`"+file+"`") {
-				t.Errorf("add %s to the files of attempts in docs/ARCHITECTURE.md", file)
+				t.Errorf("add %s to the files of attempts in %s", file, chatWalks)
 			}
 		}
 		for _, span := range codeSpanForm.FindAllStringSubmatch(table, -1) {
 			if _, err := fs.Stat(root, span[1]); err != nil && strings.HasSuffix(span[1], extension) {
-				t.Errorf("docs/ARCHITECTURE.md: %v", err)
+				t.Errorf("%s: %v", chatWalks, err)
 			}
 		}
 	}

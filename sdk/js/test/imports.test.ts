@@ -1,4 +1,4 @@
-// The direction of the imports in the package. docs/ARCHITECTURE.md shows the floors.
+// The direction of the imports in the package. docs/design/chat-walks.md shows the floors.
 import assert from "node:assert/strict"
 import { readdirSync, readFileSync } from "node:fs"
 import { dirname, join } from "node:path"

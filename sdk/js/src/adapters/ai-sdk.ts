@@ -1,5 +1,5 @@
 // The entry point for the Vercel AI SDK: the interface of chats. The folder chats has their code, and
-// docs/ARCHITECTURE.md its floors. docs/design/chat-format.md describes what they store.
+// docs/design/chat-walks.md its floors. docs/design/chat-format.md describes what they store.
 import type { FileUIPart, ToolSet, UIMessage } from "ai"
 import { Runner, type RunsControls } from "../chats/attempts/runner.ts"
 import type { RunsOptions } from "../chats/attempts/settings.ts"
