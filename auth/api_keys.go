@@ -229,7 +229,10 @@ func parsePermission(scopes, streams []string) (p permission, err error) {
 	if len(streams) == 0 {
 		return p, errors.New(`streams has no pattern; use ["**"] for all streams`)
 	}
-	p.streams, err = parsePatterns(streams)
+	if p.streams, err = parsePatterns(streams); err == nil && p.pretendsToLimitAdmin() {
+		err = errors.New(`no pattern can limit the scope admin, which includes a backup of all streams; ` +
+			`list the other scopes instead, or use the pattern "**"`)
+	}
 	return p, err
 }
 

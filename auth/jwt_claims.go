@@ -171,8 +171,11 @@ func (c jwtClaims) onPatterns() ([]permission, error) {
 	if err != nil {
 		return nil, fmt.Errorf("has an invalid stream pattern in the claim streams: %w", err)
 	}
-	actions, err := c.actions()
-	return []permission{{actions: actions, streams: patterns}}, err
+	granted := permission{streams: patterns}
+	if granted.actions, err = c.actions(); granted.pretendsToLimitAdmin() {
+		return nil, errors.New(`has the scope admin, which the claim streams cannot limit; give it the other scopes instead, or the pattern "**"`)
+	}
+	return []permission{granted}, err
 }
 
 // actions returns the actions that scopeClaims permit.

@@ -65,8 +65,8 @@ func TestClaimsGrantExactlyTheirRights(t *testing.T) {
 		chat + `"scope":"read delete:users api/delete Files.Delete DELETE x,delete"`: read,
 		chat + `"scopes":["billing","admin","read"]`:                                 read,
 		chat + `"scopes":["read","x delete"]`:                                        read,
-		chat + `"scopes":["read","admin"]`:                                           "JWT [{" + allRight + " [chat/**]}]",
-		chat + `"scope":"openid mainstem:admin"`:                                     "JWT [{" + allRight + " [chat/**]}]",
+		`"streams":"**","scopes":["read","admin"]`:                                   "JWT [{" + allRight + " [**]}]",
+		`"streams":"**","scope":"openid mainstem:admin"`:                             "JWT [{" + allRight + " [**]}]",
 	} {
 		p, rejection := a.Authenticate(requestWith("Bearer " + signClaims("EdDSA", members)))
 		if rejection != nil {
@@ -100,6 +100,8 @@ func TestRejectionsNameTheClaim(t *testing.T) {
 		chat + `"scopes":[],"scope":"read"`:        "no scope of this server in the claim scopes;",
 		chat + `"scope":"private admin"`:           "no scope of this server in the claim scope;",
 		chat + `"scope":"openid","roles":["read"]`: "no scope of this server in the claim scope or roles;",
+		chat + `"scopes":["admin"]`:                "the claim streams cannot limit",
+		chat + `"roles":["mainstem:admin"]`:        "the claim streams cannot limit",
 		chat + `"scp":"admin"`:                     "no scope of this server in the claim scp;",
 		chat + `"roles":["admin","read"]`:          "no scope of this server in the claim roles;",
 		chat + `"scopes":["read"],"stream":["a"]`:  "claim stream of the wrong type",

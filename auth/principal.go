@@ -34,6 +34,12 @@ type permission struct {
 	withClaims []int // the indexes of the patterns that a grant has built from claims
 }
 
+// pretendsToLimitAdmin reports whether a permission has Admin and fewer than all streams. No credential may have such a permission,
+// because its holder could reach the other streams through a backup.
+func (p permission) pretendsToLimitAdmin() bool {
+	return p.actions.has(Admin) && !slices.ContainsFunc(p.streams, func(pattern stream.Pattern) bool { return pattern.Covers(allStreams) })
+}
+
 // allStreams is the pattern **. Its text is constant and valid.
 var allStreams, _ = stream.ParsePattern("**")
 

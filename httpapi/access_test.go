@@ -94,13 +94,13 @@ func TestScopesPermitOnlyTheirRequests(t *testing.T) {
 		"elsewhere": {"GET", "secret?offset=-1", "", nil},
 	}
 	for scopes, want := range map[string][]string{
-		"read":               {"read", "head"},
-		"append":             {"append", "close"},
-		"create":             {"create"},
-		"create,read":        {"create", "fork", "head", "read"},
-		"delete":             {"delete", "trim"},
-		"read,append,create": {"append", "close", "create", "fork", "head", "read"},
-		"admin":              {"append", "close", "create", "delete", "fork", "head", "read", "trim"},
+		"read":                      {"read", "head"},
+		"append":                    {"append", "close"},
+		"create":                    {"create"},
+		"create,read":               {"create", "fork", "head", "read"},
+		"delete":                    {"delete", "trim"},
+		"read,append,create":        {"append", "close", "create", "fork", "head", "read"},
+		"read,append,create,delete": {"append", "close", "create", "delete", "fork", "head", "read", "trim"},
 	} {
 		t.Run(scopes, func(t *testing.T) {
 			authenticator, key := authenticatorWith(t, strings.Split(scopes, ","), "room/**")
