@@ -14,16 +14,14 @@ func (g *testGroup) withKey(scopes, streams string) *testGroup {
 }
 
 func TestFetchPermissions(t *testing.T) {
-	for config, ofWakeReader := range map[string]int{fetchGroup: 403, wakeGroup: 200, protectedGroup: 403} {
+	for _, config := range []string{fetchGroup, wakeGroup, protectedGroup} {
 		withGroup(t, config, func(g *testGroup) {
 			g.write("a", "0")
 			g.withKey("subscribe read", "*").fetch("w").has("a 0-1 [0]")
 			g.withKey("subscribe", "*").fetch("w").has("a 0-1 offset")
 			g.withKey("subscribe read", "a").fetch("w").want(g, 403)
 			g.withKey("read append create delete", "*").fetch("w").want(g, 403)
-			got := g.withKey("read", "wakes/*").fetch("w")
-			got.want(g, ofWakeReader)
-			g.equal(strings.Contains(got.text(), `"messages"`), false)
+			g.withKey("read", "wakes/*").fetch("w").want(g, 403)
 			do(g.s, "DELETE", groupPath, "").want(g, 204)
 			g.withKey("subscribe read", "**").fetch("w").want(g, 403)
 			g.withKey("admin", "**").fetch("w").want(g, 404)
@@ -31,16 +29,62 @@ func TestFetchPermissions(t *testing.T) {
 	}
 }
 
-func TestOnlyTheCreationOfASubscriptionCanRequireSubscribe(t *testing.T) {
-	for config, ofReader := range map[string]int{wakeGroup: 409, protectedGroup: 403} { // 409: nothing is pending
+func TestAClaimNeedsSubscribe(t *testing.T) {
+	for _, config := range []string{wakeGroup, protectedGroup} {
 		withGroup(t, config, func(g *testGroup) {
 			do(g.s, "PUT", groupPath, wakeGroup).want(g, 200)
 			do(g.s, "PUT", groupPath, protectedGroup).want(g, 200)
-			g.withKey("read", "**").post("claim", `{"worker":"w"}`).want(g, ofReader)
-			g.withKey("read subscribe", "**").post("claim", `{"worker":"w"}`).want(g, 409)
+			g.withKey("read", "**").post("claim", `{"worker":"w"}`).want(g, 403)
+			g.withKey("subscribe", "*").post("claim", `{"worker":"w"}`).want(g, 409) // Nothing is pending.
 			g.withKey("admin", "**").post("claim", `{"worker":"w"}`).want(g, 409)
+			service := (&fakeAuthService{}).authenticator(g.T, "X-Admin")
+			g.through(httpapi.Config{Authenticator: service}, "Cookie", "session=alice").post("claim", `{"worker":"w"}`).want(g, 403)
 		})
 	}
+}
+
+func TestWorkersWithoutAPatternNeedSubscribeOnEachStream(t *testing.T) {
+	withGroup(t, `{"type":"pull-wake","streams":["a/1","b/1"],"wake_stream":"wakes/g"}`, func(g *testGroup) {
+		for _, c := range []struct {
+			scopes, streams string
+			fetch, claim    int
+		}{{"read", "**", 403, 403}, {"subscribe", "a/*", 403, 403}, {"subscribe", "*/1", 200, 409}} {
+			g.withKey(c.scopes, c.streams).fetch("w").want(g, c.fetch)
+			g.withKey(c.scopes, c.streams).post("claim", `{"worker":"w"}`).want(g, c.claim)
+		}
+	})
+}
+
+func TestATeamOperatesItsOwnSubscription(t *testing.T) {
+	for _, config := range []string{fetchGroup, wakeGroup} {
+		withGroup(t, config, func(g *testGroup) {
+			g.write("a", "0")
+			for _, r := range [][2]string{{"pause"}, {"resume"}, {"lease", `{"lease_ttl_ms":5000}`},
+				{"skip", cursorAt("a", "now")}, {"rewind", `{"all":true}`}} {
+				g.withKey("subscribe", "a").post(r[0], r[1]).want(g, 403)
+				g.withKey("read append create delete", "**").post(r[0], r[1]).want(g, 403)
+				g.equal(g.withKey("subscribe", "*").post(r[0], r[1]).status/100, 2)
+			}
+			g.withKey("subscribe", "**").post("webhook", `{"url":"https://h.example/x"}`).want(g, 403)
+		})
+	}
+}
+
+func TestACreatorLearnsWhetherItsStreamWouldBeDelivered(t *testing.T) {
+	withGroup(t, `{"type":"fetch","pattern":"orders/*","streams":["log"]}`, func(g *testGroup) {
+		ask := func(scopes, streams, name string) *response {
+			key := g.withKey(scopes, streams)
+			return do(key.s, "GET", base+"__ds/subscriptions?delivering="+name, "", key.headers...)
+		}
+		for _, c := range [][3]string{
+			{"create subscribe", "orders/1", `{"ids":["g"],"hidden":0}`}, {"admin", "log", `{"ids":["g"],"hidden":0}`},
+			{"create", "orders/1", `{"ids":[],"hidden":1}`}, {"create", "other", `{"ids":[],"hidden":0}`},
+		} {
+			g.equal(strings.TrimSpace(ask(c[0], "**", c[1]).text()), c[2])
+		}
+		ask("create", "other", "orders/1").want(g, 403)
+		ask("read subscribe", "**", "orders/1").want(g, 403)
+	})
 }
 
 func TestFetchInlinesOnlyWhatTheNodeHasAuthorised(t *testing.T) {

@@ -49,6 +49,7 @@ const (
 	fetchGroup = `{"type":"fetch","pattern":"*","wake_on":["append","close"]}`
 	wakeGroup  = `{"type":"pull-wake","pattern":"*","wake_stream":"wakes/g"}`
 
+	// The libraries of 0.7.0 send this field.
 	protectedGroup = `{"type":"pull-wake","pattern":"*","wake_stream":"wakes/g","require_subscribe":true}`
 )
 

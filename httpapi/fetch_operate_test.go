@@ -50,6 +50,23 @@ func TestFetchLosesOnlyTheSkippedMessage(t *testing.T) {
 	})
 }
 
+func TestARepeatedSkipDropsNoValidMessage(t *testing.T) {
+	for _, hasFailed := range []bool{true, false} {
+		withGroup(t, fetchGroup, func(g *testGroup) {
+			g.write("a", "[0,1,2]")
+			g.post("skip", `{"stream":"a"}`).wantRejection(g.T, 409, "INVALID_OFFSET")
+			if a := g.fetch("w").has("a 0-3 [0,1,2]"); hasFailed {
+				g.fetch("w", acks(a.failedAt(0))).has()
+			}
+			g.equal(g.post("skip", `{"stream":"a"}`).parseJSON(g.T)["skipped"], 1)
+			again := g.post("skip", `{"stream":"a"}`)
+			again.wantRejection(g.T, 409, "INVALID_OFFSET")
+			g.equal(strings.Contains(again.text(), "use the offset index:2"), true)
+			g.equal(g.post("skip", cursorAt("a", "index:2")).parseJSON(g.T)["skipped"], 1)
+		})
+	}
+}
+
 func TestFetchSkipsNothingIfATrimRemovedTheStuckMessage(t *testing.T) {
 	for _, c := range []struct {
 		level  byte

@@ -453,6 +453,8 @@ func TestFetchIsAnnouncedFromItsFeatureLevelOn(t *testing.T) {
 		g.equal(strings.Contains(announced, "fetch"), level == stream.FetchFeatureLevel)
 		do(g.s, "PUT", groupPath, wakeGroup).want(t, 201)
 		g.write("a", "[0,1]", "2")
+		g.post("skip", `{"stream":"a"}`).wantRejection(t, 409, "INVALID_OFFSET")
+		g.post("claim", `{"worker":"w"}`).want(t, 200)
 		g.equal(g.post("skip", `{"stream":"a"}`).parseJSON(t)["skipped"], 2)
 		g.post("rewind", `{"all":true}`).want(t, 204)
 		for _, c := range g.n.submitted {

@@ -92,8 +92,8 @@ func (s *Server) registerSubscriptionRoutes(root string) {
 	for _, action := range []string{"callback", "ack", "release"} {
 		add("/subscriptions/:id/"+action, public, a.ServeOnly(action), http.MethodPost)
 	}
-	add("/subscriptions/:id/claim", a.NeedsClaim, a.ServeOnly("claim"), http.MethodPost)
-	add("/subscriptions/:id/fetch", a.NeedsFetch, a.ServeOnly("fetch"), http.MethodPost)
+	add("/subscriptions/:id/claim", a.NeedsWorker, a.ServeOnly("claim"), http.MethodPost)
+	add("/subscriptions/:id/fetch", a.NeedsWorker, a.ServeOnly("fetch"), http.MethodPost)
 	add("/*", a.NeedsManage, a.Serve, http.MethodPut, http.MethodPost, http.MethodGet, http.MethodHead, http.MethodDelete)
 }
 

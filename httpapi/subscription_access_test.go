@@ -37,7 +37,8 @@ func TestSubscriptionPermissions(t *testing.T) {
 	worker("GET", "/v1/stream/__ds/jwks.json", "").want(t, 200)
 	with([]string{"read", "append", "create", "delete"}, "events/**")("POST", subscriptionsPath+"p/claim",
 		`{"worker":"one"}`).want(t, 403)
-	worker("POST", subscriptionsPath+"p/claim", `{"worker":"one"}`).want(t, 200)
+	worker("POST", subscriptionsPath+"p/claim", `{"worker":"one"}`).want(t, 403)
+	with([]string{"subscribe"}, "events/*")("POST", subscriptionsPath+"p/claim", `{"worker":"one"}`).want(t, 200)
 	authenticator, key := authenticatorWith(t, []string{"read"}, "**")
 	gated := n.serve(httpapi.Config{Subscriptions: n, Webhooks: k, Authenticator: authenticator})
 	do(gated, "POST", subscriptionsPath+"p/ack", `{}`, "Authorization", key).wantRejection(t, 401, "TOKEN_INVALID")
@@ -79,7 +80,7 @@ func TestSubscriptionsNeedPermissionsForAllTheirStreams(t *testing.T) {
 		"delete none":       {"DELETE", "none", ""},
 		"list":              {"GET", "", ""},
 	}
-	ofRooms := []string{"add", "create again", "create rooms", "delete rooms", "show rooms", "take out"}
+	ofRooms := []string{"add", "create again", "create rooms", "delete rooms", "show pulled", "show rooms", "take out"}
 	all := slices.Sorted(maps.Keys(requests))
 	for name, c := range map[string]struct {
 		scopes  []string
@@ -90,11 +91,11 @@ func TestSubscriptionsNeedPermissionsForAllTheirStreams(t *testing.T) {
 		"subscribe to one room": {[]string{"subscribe"}, []string{"room/a"}, nil},
 		"all but subscribe":     {[]string{"read", "append", "create", "delete"}, []string{"**"}, nil},
 		"rooms and wake": {[]string{"subscribe", "append"}, []string{"room/**", "wake/*"},
-			append([]string{"create pulled", "show pulled"}, ofRooms...)},
+			append([]string{"create pulled"}, ofRooms...)},
 		"subscribe to all": {[]string{"subscribe"}, []string{"**"}, slices.DeleteFunc(slices.Clone(all), func(s string) bool {
-			return strings.Contains(s, "pulled") || s == "list" || s == "delete none"
+			return s == "create pulled" || s == "list" || s == "delete none"
 		})},
-		"an administrator": {[]string{"admin"}, []string{"nothing"}, all},
+		"an administrator": {[]string{"admin"}, []string{"**"}, all},
 	} {
 		t.Run(name, func(t *testing.T) {
 			authenticator, key := authenticatorWith(t, c.scopes, c.streams...)

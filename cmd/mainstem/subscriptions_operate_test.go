@@ -29,6 +29,7 @@ func TestAnOperatorRepairsASubscription(t *testing.T) {
 		_, page := get(t, root+"/metrics")
 		return strings.Contains(page, `mainstem_subscription_lag_seconds{subscription="mailer"}`)
 	})
+	await("502", "show", "mailer")
 	out, notes, _ := runWith(t, nil, "subscription", "--url", root, "skip", "mailer", "orders/1")
 	skipped, ok := strings.CutPrefix(strings.TrimSpace(out), "moved the cursor of orders/1 to ")
 	if !ok || !strings.HasSuffix(skipped, "0003") || notes != "skipped 1 message\n" {

@@ -3,6 +3,7 @@ package subscriptions
 import (
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 
 	"mainstem/auth"
@@ -11,36 +12,53 @@ import (
 	"mainstem/stream/subs"
 )
 
-// NeedsClaim requires the permission to read the wake stream, or subscribe if the subscription says so. It requires admin
-// if there is no such subscription or if it has no wake stream.
-func (a *API) NeedsClaim(c *request.Context) ([]request.Permission, error) {
-	id, _, err := a.parsePath(c.Request())
-	if err != nil || a.Subscriptions == nil {
+// NeedsWorker returns the permissions for a fetch or a claim, both of which can acknowledge messages: subscribe on the pattern,
+// or on each stream of a subscription without one. The receiver of a webhook has the token of its wake instead. None of these
+// permits a read; see mayInline.
+func (a *API) NeedsWorker(c *request.Context) ([]request.Permission, error) {
+	if a.Subscriptions == nil || c.Principal.Can(auth.Admin, "") {
 		return needsAdmin(c)
 	}
-	sub, err := a.find(c.Ctx(), id)
+	isFetch := strings.HasSuffix(c.Request().URL.EscapedPath(), "/fetch")
+	sub, err := a.ofWorker(c, isFetch)
 	switch {
-	case errors.As(err, new(*subs.Rejection)), err == nil && sub.Config.WakeStream == "":
+	case errors.As(err, new(*subs.Rejection)):
 		return needsAdmin(c)
-	case err != nil:
+	case err != nil || isFetch && sub.Config.Kind == subs.Webhook:
 		return nil, err
 	}
-	if p, ok := sub.Pattern(); ok && sub.RequiresSubscribe {
-		if c.Principal.Can(auth.Admin, "") {
-			return nil, nil
-		}
+	if p, ok := sub.Pattern(); ok {
 		return []request.Permission{{Action: auth.Subscribe, Pattern: &p}}, nil
 	}
-	return []request.Permission{{Action: auth.Read, Stream: sub.Config.WakeStream}}, nil
+	return a.requireSubscription(c, sub)
 }
 
-// NeedsManage requires the permissions for everything that the subscription does: subscribe on all
-// streams that it can match, and append on its wake stream. The permission admin is sufficient. It
-// is required for requests that do not belong to an existing subscription, so that other clients
-// cannot find out which ones exist.
+// ofWorker returns the subscription of a fetch or a claim. An outdated one is sufficient for a fetch, whose command names its number.
+func (a *API) ofWorker(c *request.Context, isFetch bool) (*subs.Subscription, error) {
+	return request.ParseOnce(c, func(c *request.Context) (*subs.Subscription, error) {
+		id, _, err := a.parsePath(c.Request())
+		if err != nil {
+			return nil, err
+		}
+		if sub, ok := a.Subscriptions.Subscription(id); ok && isFetch {
+			return sub, nil
+		}
+		return a.find(c.Ctx(), id)
+	})
+}
+
+// NeedsManage requires subscribe on all streams that a subscription can match, and for its creation also append on its wake stream.
+// The permission admin is sufficient. It is required for requests that do not belong to an existing subscription, so that other
+// clients cannot find out which ones exist.
 func (a *API) NeedsManage(c *request.Context) ([]request.Permission, error) {
+	if a.Subscriptions == nil || c.Principal.Can(auth.Admin, "") {
+		return needsAdmin(c)
+	}
+	if a.pathOf(c.Request()) == "subscriptions" && c.Request().URL.Query().Has(paramDelivering) {
+		return []request.Permission{{Action: auth.Create, Any: true}}, nil
+	}
 	id, action, err := a.parsePath(c.Request())
-	if err != nil || a.Subscriptions == nil || c.Principal.Can(auth.Admin, "") {
+	if err != nil {
 		return needsAdmin(c)
 	}
 	method := c.Request().Method
@@ -48,7 +66,8 @@ func (a *API) NeedsManage(c *request.Context) ([]request.Permission, error) {
 	case action == "" && method == http.MethodPut:
 		return a.needsCreate(c, id)
 	case action == "" && (method == http.MethodGet || method == http.MethodDelete),
-		strings.HasPrefix(action, "streams/") && method == http.MethodDelete:
+		strings.HasPrefix(action, "streams/") && method == http.MethodDelete,
+		slices.Contains([]string{"pause", "resume", "skip", "rewind", "lease"}, action) && method == http.MethodPost:
 		return a.needsExisting(c, id)
 	case action == "streams" && method == http.MethodPost:
 		return a.needsAddStreams(c, id)
@@ -63,7 +82,10 @@ func (a *API) needsCreate(c *request.Context, id subs.ID) ([]request.Permission,
 	if err != nil {
 		return nil, err
 	}
-	list := append(requireConfig(config.Pattern, config.WakeStream), requireSubscribe(config.Streams)...)
+	list := append(requirePattern(config.Pattern), requireSubscribe(config.Streams)...)
+	if wakes := config.WakeStream; wakes != "" {
+		list = append(list, request.Permission{Action: auth.Append, Stream: wakes, Target: string(wakes)})
+	}
 	sub, err := a.find(c.Ctx(), id)
 	switch {
 	case errors.As(err, new(*subs.Rejection)):
@@ -98,7 +120,7 @@ func (a *API) needsExisting(c *request.Context, id subs.ID) ([]request.Permissio
 // requireSubscription returns the permissions for an existing subscription. Error messages do not
 // contain its streams.
 func (a *API) requireSubscription(c *request.Context, sub *subs.Subscription) ([]request.Permission, error) {
-	list := requireConfig(sub.Config.Pattern, sub.Config.WakeStream)
+	list := requirePattern(sub.Config.Pattern)
 	links, err := a.links(c, sub.Number, shownStreamsMax)
 	if err != nil {
 		return nil, err
@@ -109,9 +131,7 @@ func (a *API) requireSubscription(c *request.Context, sub *subs.Subscription) ([
 		}
 	}
 	for i := range list {
-		if list[i].Target = ""; list[i].Action == auth.Append {
-			list[i].Target = "the wake stream of the existing subscription (consume uses _wakes/NAME)"
-		}
+		list[i].Target = ""
 	}
 	if len(list) == 0 { // a subscription without a pattern from which all streams were removed
 		list = append(list, request.Permission{Action: auth.Admin})
@@ -119,20 +139,16 @@ func (a *API) requireSubscription(c *request.Context, sub *subs.Subscription) ([
 	return list, nil
 }
 
-// requireConfig returns the permissions for the pattern and the wake stream of a subscription. Both
-// may be empty.
-func requireConfig(pattern string, wakeStream stream.Name) (list []request.Permission) {
-	if pattern != "" {
-		p, rejection := subs.ParsePattern(pattern)
-		if rejection != nil { // impossible, because the pattern was parsed before
-			return []request.Permission{{Action: auth.Admin}}
-		}
-		list = append(list, request.Permission{Action: auth.Subscribe, Pattern: &p, Target: "all streams that match " + pattern})
+// requirePattern returns the permission for the pattern of a subscription, which may be empty.
+func requirePattern(pattern string) []request.Permission {
+	if pattern == "" {
+		return nil
 	}
-	if wakeStream != "" {
-		list = append(list, request.Permission{Action: auth.Append, Stream: wakeStream, Target: string(wakeStream)})
+	p, rejection := subs.ParsePattern(pattern)
+	if rejection != nil { // impossible, because the pattern was parsed before
+		return []request.Permission{{Action: auth.Admin}}
 	}
-	return list
+	return []request.Permission{{Action: auth.Subscribe, Pattern: &p, Target: "all streams that match " + pattern}}
 }
 
 func requireSubscribe(names []stream.Name) (list []request.Permission) {

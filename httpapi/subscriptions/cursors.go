@@ -2,6 +2,7 @@ package subscriptions
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 
 	"mainstem/httpapi/request"
@@ -115,12 +116,13 @@ func (a *API) skip(c *request.Context, id subs.ID) error {
 	}
 	from, hasIndexes := a.nextIndex(link)
 	cmd := subs.Skip{ID: id, To: subs.Cursor{Stream: name}}
+	isStuckGone := link.Trimmed && (link.Work.Attempts > 0 || link.Work.Trimmed || link.Work.Hold != subs.NotHeld)
 	switch index := positionOf(q.Offset, stream.IndexPosition); {
 	case q.Offset == "" && !link.Pending:
 		err = subs.CursorNotMoved(name, "nothing is pending")
 	case q.Offset == "now", q.Offset == "" && link.Resume == link.Tail: // Only the close can be left.
 		cmd.To.Offset, cmd.To.Closed = link.Tail, link.Closed
-	case q.Offset == "" && link.Trimmed && (link.Work.Attempts > 0 || link.Work.Trimmed || link.Work.Hold != subs.NotHeld):
+	case q.Offset == "" && isStuckGone:
 		cmd.To.Offset = link.Resume // The failed or hung message is gone, and the next one has not been tried.
 	case index != nil && hasIndexes:
 		cmd.To.Offset, cmd.Done, err = a.Groups.FindMessage(name, index.Number)
@@ -131,13 +133,16 @@ func (a *API) skip(c *request.Context, id subs.ID) error {
 		if cmd.To.Offset, err = stream.ParseOffset(q.Offset); err != nil {
 			err = subs.CursorNotMoved(name, "offset is malformed; use a Stream-Next-Offset of the stream, index:NUMBER, or now for its end")
 		}
-	case hasIndexes && (sub.Group.IsFetched || sub.Config.Kind == subs.FetchOnly || link.Work.Hold != subs.NotHeld):
+	case hasIndexes && isFetched(sub, link):
 		cmd.To.Offset, cmd.Done, err = a.Groups.FindMessage(name, from+1)
 	default: // The worker of a wake would get the rest of an append together with its start.
 		cmd.To.Offset, err = a.endOfNextAppend(c, link)
 	}
 	if err != nil {
 		return err
+	}
+	if q.Offset == "" && !isStuckGone && !isFailedOrRunning(sub, link) {
+		return refuseSkip(cmd, link, from)
 	}
 	if _, err := a.submit(c.Ctx(), cmd); err != nil {
 		return err
@@ -147,6 +152,31 @@ func (a *API) skip(c *request.Context, id subs.ID) error {
 		body.Skipped = new(max(to+cmd.Done, from) - from)
 	}
 	return c.WriteJSON(http.StatusOK, body)
+}
+
+// isFetched reports whether the work on a stream is leased by message, and not with a wake.
+func isFetched(sub *subs.Subscription, link subs.LinkInfo) bool {
+	return sub.Group.IsFetched || sub.Config.Kind == subs.FetchOnly || link.Work.Hold != subs.NotHeld
+}
+
+// isFailedOrRunning reports whether a worker has tried the next message of a stream. A wake shows this only for all its streams.
+func isFailedOrRunning(sub *subs.Subscription, link subs.LinkInfo) bool {
+	if isFetched(sub, link) {
+		return link.Work.Attempts > 0 || link.Work.Hold == subs.Leased
+	}
+	return sub.Phase != subs.Idle && sub.Phase != subs.Announced
+}
+
+// refuseSkip keeps a repeated skip from dropping a valid message. It names the offset that does drop message number next.
+func refuseSkip(cmd subs.Skip, link subs.LinkInfo, next uint64) error {
+	offset := cmd.To.Offset.String()
+	if link.Resume == link.Tail {
+		offset = "now"
+	} else if cmd.Done > 0 {
+		offset = fmt.Sprint("index:", next+1)
+	}
+	return subs.CursorNotMoved(link.Name, "its next message has not failed and is not running, so an earlier skip may have worked; "+
+		"to drop it anyway, use the offset "+offset)
 }
 
 type skipBody struct {

@@ -64,7 +64,7 @@ func (a *API) fetch(c *request.Context, _ subs.ID) (err error) {
 	if err != nil {
 		return err
 	}
-	if f.sub, err = a.fetched(c); err != nil {
+	if f.sub, err = a.ofWorker(c, true); err != nil {
 		return err
 	}
 	if f.cmd, err = a.fetchCommand(c, f.sub, q); err != nil {

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"mainstem/auth"
 	"mainstem/httpapi/admit"
 	"mainstem/httpapi/request"
 	"mainstem/stream"
@@ -45,40 +44,6 @@ type leaseAck struct {
 	Keep      bool    `json:"keep"`
 
 	RetryAfter *uint64 `json:"retry_after_ms"`
-}
-
-// NeedsFetch requires subscribe for the pattern, or else what a claim needs. A webhook's route has the token of its wake instead.
-// None of these permits a read; see mayInline.
-func (a *API) NeedsFetch(c *request.Context) ([]request.Permission, error) {
-	if a.Groups == nil {
-		return needsAdmin(c)
-	}
-	sub, err := a.fetched(c)
-	switch {
-	case errors.As(err, new(*subs.Rejection)):
-		return needsAdmin(c)
-	case err != nil || sub.Config.Kind == subs.Webhook || c.Principal.Can(auth.Admin, ""):
-		return nil, err
-	}
-	p, hasPattern := sub.Pattern()
-	if sub.Config.Kind == subs.FetchOnly || sub.RequiresSubscribe || hasPattern && !c.Principal.RequestOnly() && c.Principal.CanAll(auth.Subscribe, p) {
-		return []request.Permission{{Action: auth.Subscribe, Pattern: &p}}, nil
-	}
-	return []request.Permission{{Action: auth.Read, Stream: sub.Config.WakeStream}}, nil
-}
-
-// fetched returns the subscription of a fetch. An outdated one is sufficient, because the command names its number.
-func (a *API) fetched(c *request.Context) (*subs.Subscription, error) {
-	return request.ParseOnce(c, func(c *request.Context) (*subs.Subscription, error) {
-		id, _, err := a.parsePath(c.Request())
-		if err != nil {
-			return nil, err
-		}
-		if sub, ok := a.Subscriptions.Subscription(id); ok {
-			return sub, nil
-		}
-		return a.find(c.Ctx(), id)
-	})
 }
 
 // parseFetch refuses unknown members, because a misspelt keep or error would silently end a lease.

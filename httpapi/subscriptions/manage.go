@@ -32,14 +32,12 @@ type subscriptionRequest struct {
 	WakeOn      []string `json:"wake_on"`
 	MinInterval int64    `json:"min_interval_ms"`
 	From        string   `json:"from"`
-
-	RequireSubscribe bool `json:"require_subscribe"`
 }
 
 // creation is a parsed subscriptionRequest.
 type creation struct {
 	subs.Config
-	fromStart, requiresSubscribe bool
+	fromStart bool
 }
 
 // create responds to PUT (§6.2). It links existing streams in several commands, because each
@@ -61,8 +59,8 @@ func (a *API) create(c *request.Context, id subs.ID) error {
 	}
 	owner, quota := a.quotaOf(c)
 	cmd := subs.Create{ID: id, Config: *config, BaseURL: a.publicBase(c.Request()), Owner: owner, Quota: quota, FromStart: q.fromStart}
-	// An older node ignores the member too. Refusing it would keep consumers from starting during an upgrade.
-	cmd.RequiresSubscribe = q.requiresSubscribe && config.Kind == subs.PullWake && a.hasPolicy()
+	// A member at feature level 13 lets each reader of the wake stream acknowledge messages, unless the subscription has this mark.
+	cmd.RequiresSubscribe = config.Kind == subs.PullWake && config.Pattern != "" && a.hasPolicy()
 	done, err := a.admitGrowth(c, id, config, config.Streams)
 	if err != nil {
 		return err
@@ -185,8 +183,7 @@ type subscriptionBody struct {
 	Status         string       `json:"status"`
 	Description    *string      `json:"description"`
 	wakeOptions
-	LastError        string `json:"last_error,omitempty"`
-	RequireSubscribe bool   `json:"require_subscribe,omitempty"`
+	LastError string `json:"last_error,omitempty"`
 	groupBody
 	healthBody
 }
@@ -266,7 +263,7 @@ func (a *API) describe(c *request.Context, sub *subs.Subscription) (*subscriptio
 		Description: nullIfEmpty(sub.Config.Description),
 		Streams:     make([]linkBody, len(links)), LeaseTTL: sub.Config.LeaseTTL.Milliseconds(),
 		CreatedAt:   time.UnixMilli(int64(sub.CreatedAt)).UTC().Format("2006-01-02T15:04:05.000Z"),
-		wakeOptions: wakeOptionsOf(sub), RequireSubscribe: sub.RequiresSubscribe,
+		wakeOptions: wakeOptionsOf(sub),
 	}
 	for i, l := range links {
 		b.Streams[i] = linkBody{Path: l.Name, LinkType: l.Type(), AckedOffset: l.Acked.String()}
@@ -332,6 +329,9 @@ func (a *API) list(c *request.Context) error {
 	r := c.Request()
 	if err := c.WaitAsRequested(); err != nil {
 		return err
+	}
+	if r.URL.Query().Has(paramDelivering) {
+		return a.listDelivering(c)
 	}
 	after, _ := strconv.ParseUint(r.URL.Query().Get("after"), 10, 64)
 	page := struct {
@@ -428,11 +428,8 @@ func (a *API) creationOf(c *request.Context) (*creation, error) {
 		if q.From != "" && q.From != "now" && q.From != "start" {
 			return nil, invalidRequest(`from is unknown; use "start" or "now"`)
 		}
-		if q.RequireSubscribe && q.Pattern == "" {
-			return nil, invalidRequest("require_subscribe applies to the pattern, and the request has none; add a pattern, or omit it")
-		}
 		config, err := a.parseConfig(&q)
-		return &creation{config, q.From == "start", q.RequireSubscribe}, err
+		return &creation{config, q.From == "start"}, err
 	})
 }
 

@@ -22,7 +22,7 @@ type Create struct {
 	Quota   Quota  `json:",omitzero"`
 	// FromStart makes the data of the existing streams pending. It is not part of the configuration.
 	FromStart bool `json:",omitempty"`
-	// RequiresSubscribe is not part of the configuration either, so that older libraries can repeat their request.
+	// RequiresSubscribe is not part of the configuration either; see Subscription.
 	RequiresSubscribe bool `json:",omitempty"`
 }
 

@@ -50,10 +50,11 @@ func (s *subscriptionCommands) skipCommand() *cobra.Command {
 	var offset string
 	cmd := &cobra.Command{
 		Use: "skip ID STREAM", Short: "Move a cursor forward, past data that a worker cannot process", Args: argCount(2, 2),
-		Long: "Skip a stream's next message and revoke the lease on that stream. The message stays in the stream. For " +
-			"workers that use raw wakes, this skips the whole next append and ends the wake. The command prints how " +
-			"many messages it skipped.\n\n" +
-			"With --offset index:N, workers continue at message N, which makes the command safe to run twice.",
+		Long: "Skip a stream's next message if it has failed or is running, and revoke the lease on that stream. The " +
+			"message stays in the stream. For workers that use raw wakes, this skips the whole next append while a wake " +
+			"is being handled or retried, and ends the wake. The command prints how many messages it skipped.\n\n" +
+			"With --offset index:N, workers continue at message N, whatever the state of the earlier ones. Use this in " +
+			"scripts: repeating it never drops another message.",
 		Example: "  mainstem subscription skip mailer orders/42\n  mainstem subscription skip mailer orders/42 --offset index:8",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			body := map[string]string{"stream": args[1], "offset": offset}
