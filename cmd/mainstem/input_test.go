@@ -143,7 +143,6 @@ func TestAPipeIsImportedWithoutATemporaryFile(t *testing.T) {
 	export := works(t, base, "", "", "export")
 	must(t, base, "", "", "delete", "s")
 	t.Setenv("TMPDIR", filepath.Join(t.TempDir(), "missing"))
-	wantFailure(t, base, export, []string{"import", "--on-conflict=fail"}, "TMPDIR")
 	wantFailure(t, base, `{"streams":[],"format_version":1}`, []string{"import"}, "must come before")
 	wantFailure(t, base, strings.Replace(export, "Nw==", "MSwy", 1), []string{"import"}, "not valid JSON") // 1,2
 	if _, notes, code := tool(t, base, export, "import"); code != 0 || !strings.Contains(notes, "without a check") {

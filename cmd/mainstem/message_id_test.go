@@ -59,7 +59,7 @@ func TestCopiesNameOrSkipTheirSubscriptions(t *testing.T) {
 				}
 			}
 			subscribe("payouts", "--pattern", "accounts/*", "--wake-on", "append,close")
-			wantFailure(t, to, "", with("--on-replay", "fail"), "again: payouts")
+			wantFailure(t, to, "", with(), "again: payouts")
 			wantFailure(t, to, "", []string{"stream", "show", "accounts/ada"}, "404")
 			works(t, to, "", "", with("--on-replay", "skip")...)
 			must(t, to, "", "[1,2]", "read", "accounts/ada")
@@ -68,7 +68,8 @@ func TestCopiesNameOrSkipTheirSubscriptions(t *testing.T) {
 
 			subscribe("audit", "--streams", "accounts/ada")
 			must(t, to, "", "", "delete", "accounts/ada")
-			works(t, to, "", "audit will deliver accounts/ada again", with("--on-conflict", "skip")...)
+			wantFailure(t, to, "", with("--on-conflict", "skip"), "audit")
+			works(t, to, "", "", with("--on-conflict", "skip", "--on-replay", "deliver")...)
 			wantPending("1")
 		})
 	}

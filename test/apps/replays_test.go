@@ -32,7 +32,7 @@ func TestALateReplayDoublesNoReceiptTransferOrBooking(t *testing.T) {
 	awaitDeposit(10)
 	for i, name := range []string{"receipts", "transfers"} {
 		consumers[i].Kill()
-		run("subscription", "delete", name)
+		run("subscription", "delete", name, "--force")
 	}
 	run("backup", "create", backups)
 	run("backup", "restore", backups, "--streams", "**", "--on-conflict", "replace")
@@ -83,7 +83,7 @@ func TestARestoredAccountGetsOnlyItsLostBookings(t *testing.T) {
 	worker.Kill()
 	book("bob -5 unpaid eve")
 	book("ada -4 meanwhile bob")
-	run("backup", "restore", backups, "--streams", "accounts/bob", "--on-conflict", "replace")
+	run("backup", "restore", backups, "--streams", "accounts/bob", "--on-conflict", "replace", "--on-replay", "deliver")
 	run("subscription", "rewind", "transfers", "--all")
 	startScript(t, url, "examples/events/transfers.mjs")
 	if got, want := awaitDeposit(4), []int{1, 2, 4}; !slices.Equal(got, want) {

@@ -59,7 +59,8 @@ func newKeyCommand() *cobra.Command {
 	cmd.Flags().StringVar(&expiry, "expires", "", "`TIME` at which the key and its live reads end: "+expiryForms)
 	cmd.Flags().StringSliceVar(&scopes, "scopes", nil, "permissions of the key, a `LIST` of "+auth.ScopeNames)
 	cmd.Flags().StringSliceVar(&streams, "streams", []string{"**"},
-		"`PATTERNS` of the streams that the key can access; * stands for one segment and ** for any number of segments")
+		"`PATTERNS` of the streams that the key can access; * stands for one segment and ** for any number of segments; "+
+			"a key with the scope admin always has all streams")
 	return cmd
 }
 

@@ -14,6 +14,7 @@ import (
 	"mainstem/client"
 	"mainstem/cluster"
 	"mainstem/cmd/mainstem/migrate"
+	"mainstem/internal/shell"
 	"mainstem/node/recovery"
 	"mainstem/node/settings"
 	"mainstem/storage"
@@ -39,7 +40,6 @@ type backupRestore struct {
 	prefix      string
 	onConflict  conflictPolicy
 	onReplay    replayPolicy
-	guard       *replayGuard
 	into        *target
 	destination server // set by check
 }
@@ -58,7 +58,8 @@ func (b *backupCommands) restoreCommand(environ []string) *cobra.Command {
 			"With --streams and --into, the command creates streams on a running server and appends the data of the " +
 			"backup. Without --into or --context, the URL variables or the current " +
 			"context select the server. " + migrate.NotCopied +
-			" `mainstem import --help` explains --on-conflict replace.\n\n" +
+			" After an interruption, repeat the command: it appends only what the streams lack. " +
+			"`mainstem import --help` explains --on-conflict replace.\n\n" +
 			replayHelp + objectstore.LocationHelp,
 		Example: "  mainstem backup restore /backups/main --data-dir /var/lib/mainstem \\\n" +
 			"    --node-id a --peer-addr 10.0.0.1:4438\n" +
@@ -79,7 +80,7 @@ func (b *backupCommands) restoreCommand(environ []string) *cobra.Command {
 	addFlagAlias(f, "url", "into")
 	addFlagAlias(f, "token", "auth")
 	f.StringVar(&r.prefix, "prefix", "", "`PREFIX` for the names of the restored streams")
-	r.onConflict.addFlag(cmd, conflictFail)
+	r.onConflict.addFlag(cmd)
 	r.onReplay.addFlag(cmd)
 	return cmd
 }
@@ -108,7 +109,7 @@ func (r *backupRestore) check() (err error) {
 		return errors.New("--data-dir needs --node-id, the ID of the first node of the new cluster")
 	case r.dataDir != "" && r.tierURL != "":
 		return errors.New("--data-dir reads no archived data; pass --tier-url to `mainstem serve` instead")
-	case r.dataDir != "" && r.onReplay != replayWarn:
+	case r.dataDir != "" && r.onReplay != replayFail:
 		return errors.New("--on-replay needs --streams; a new cluster gets the cursors of the backup")
 	case r.dataDir != "":
 		if err := settings.CheckAddress(r.peerAddr); err != nil {
@@ -193,12 +194,12 @@ func (r *backupRestore) restoreNode(ctx context.Context, c *backup.Chain) error 
 			"`mainstem tier status` shows no foreign objects", formatBytes(int64(m.ArchivedBytes)))
 	}
 	return r.printResult(done, "restored backup %s to %s: node %s of the new cluster %s; %s\n"+
-		"to start it: mainstem serve --data-dir %[2]q --peer-addr %[6]s%s\n"+
+		"to start it: mainstem serve --data-dir %s --peer-addr %s%s\n"+
 		"if the old cluster had other nodes, you must add --join with their gossip addresses: without it, this node "+
 		"does not detect old nodes that are still running, and both clusters accept writes\n"+
 		"add the usual settings of the node, because a backup has none: without them, it has no access control, "+
 		"no join token and no cluster.max_feature_level",
-		m.ID, r.dataDir, done.NodeID, done.ClusterID, done.What, r.peerAddr, tierFlag)
+		m.ID, r.dataDir, done.NodeID, done.ClusterID, done.What, shell.Quote(r.dataDir), shell.Quote(r.peerAddr), tierFlag)
 }
 
 // exit ends the process after an error of the disk, because the state of the files is then unknown.
@@ -220,78 +221,62 @@ func (r *backupRestore) restoreStreams(ctx context.Context, c *backup.Chain) err
 			return fmt.Errorf("--streams %s: %w", text, err)
 		}
 	}
-	if r.guard, err = r.onReplay.newGuard(ctx, r.into, to, r.note); err != nil {
+	copies := &copier{client: to, onConflict: r.onConflict, note: r.note, warnings: r.progress}
+	if copies.guard, err = r.onReplay.newGuard(ctx, r.into, to, r.note); err != nil {
 		return err
 	}
 	matches := func(name stream.Name) bool {
 		return slices.ContainsFunc(patterns, func(p stream.Pattern) bool { return p.Match(name) })
 	}
-	if err := r.guard.checkAll(ctx, r.onConflict, func(visit func(string) error) error {
-		return c.Streams(ctx, matches, func(s backup.Stream) error { return visit(r.prefix + string(s.Name)) })
-	}); err != nil {
+	streams := func(onRead func(bytes int)) originals {
+		return func(visit func(original) error) error {
+			return c.Streams(ctx, matches, func(s backup.Stream) error {
+				o, err := r.originalOf(ctx, c, s, onRead)
+				if err != nil {
+					return fmt.Errorf("restore %s: %w", o.Name, err)
+				}
+				return visit(o)
+			})
+		}
+	}
+	if err := copies.check(ctx, streams(func(int) {})); err != nil {
 		return err
 	}
-	var result struct {
-		Restored []string `json:"restored"`
-		Skipped  []string `json:"skipped"`
-	}
 	bar, written := r.newProgress(), int64(0)
-	err = c.Streams(ctx, matches, func(s backup.Stream) error {
-		name := r.prefix + string(s.Name)
-		restored, err := r.restoreStream(ctx, c, to, s, name, func(n int) { written += int64(n); bar.set(written) })
-		switch {
-		case err != nil:
-			return fmt.Errorf("restore %s: %w", name, err)
-		case restored:
-			result.Restored = append(result.Restored, name)
-		default:
-			result.Skipped = append(result.Skipped, name)
-		}
-		return nil
-	})
+	err = copies.run(ctx, streams(func(n int) { written += int64(n); bar.set(written) }))
 	bar.end()
 	if err != nil {
 		return err
 	}
-	slices.Sort(result.Restored)
-	slices.Sort(result.Skipped)
-	if len(result.Restored)+len(result.Skipped) == 0 {
+	slices.Sort(copies.copied)
+	slices.Sort(copies.skipped)
+	if len(copies.copied)+len(copies.skipped) == 0 {
 		return fmt.Errorf("no stream of backup %s matches %q", c.Manifest().ID, r.streams)
 	}
-	return r.printResult(result, "restored %s with %s to %s, skipped %d", withUnit(len(result.Restored), "stream"),
-		formatBytes(written), withoutPassword(r.destination.URLs[0]), len(result.Skipped))
+	return r.printResult(map[string][]string{"restored": copies.copied, "skipped": copies.skipped}, "restored %s with %s to %s, skipped %d",
+		withUnit(len(copies.copied), "stream"), formatBytes(written), withoutPassword(r.destination.URLs[0]), len(copies.skipped))
 }
 
-// restoreStream restores one stream. It returns false if the stream is skipped. It calls written
-// with the size of each part that it has read.
-func (r *backupRestore) restoreStream(ctx context.Context, c *backup.Chain, to *client.Client, s backup.Stream,
-	name string, written func(int)) (restored bool, err error) {
-	if s.State.Lifetime.ExpiresAtText() != "" && s.State.Deadline > 0 &&
-		int64(s.State.Deadline) <= time.Now().UnixMilli() {
-		r.note("skipped %s, which had expired", name)
-		return false, nil
+// originalOf describes the copy of a stream. Its messages call onRead with the size of each part.
+func (r *backupRestore) originalOf(ctx context.Context, c *backup.Chain, s backup.Stream, onRead func(int)) (o original, err error) {
+	o.Name, o.Losses, o.onCopy = r.prefix+string(s.Name), r.losses, func() { r.checkLosses(s) }
+	if s.State.Deadline > 0 && int64(s.State.Deadline) <= time.Now().UnixMilli() {
+		o.expiredAt = s.State.Lifetime.ExpiresAtText() // A TTL has none, and begins again.
 	}
-	options, err := createOptionsOf(s)
-	if err != nil {
-		return false, err
-	}
-	messages := func(add func([]byte) error) (migrate.End, error) {
+	o.Options, err = createOptionsOf(s)
+	contentType := o.Options.ContentType
+	o.Messages = func(add func([]byte) error) (migrate.End, error) {
 		end := migrate.End{Closed: s.State.Closed, Reason: s.State.CloseReason.String(),
 			Cause: s.State.ReasonForReaders().Cause()}
 		return end, c.ReadStream(ctx, s, restoreBatchBytes, func(data []byte) error {
-			written(len(data))
+			onRead(len(data))
 			if s.State.ContentType.JSON() { // In the backup, a comma follows each message.
 				data = slices.Concat([]byte{'['}, bytes.TrimSuffix(data, []byte{','}), []byte{']'})
 			}
-			return migrate.EachMessage(options.ContentType, data, add)
+			return migrate.EachMessage(contentType, data, add)
 		})
 	}
-	copied := migrate.Stream{Name: name, Options: options, Messages: messages, Losses: r.losses}
-	restored, err = r.onConflict.create(ctx, to, copied, r.guard, r.progress)
-	if restored {
-		r.checkLosses(s)
-	}
-	return restored, err
+	return o, err
 }
 
 // checkLosses reports what the copy of a stream lacks.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mainstem/client"
 	"mainstem/cmd/mainstem/migrate"
 )
 
@@ -21,11 +20,6 @@ type importer struct {
 	input      string // file; "" for the standard input
 	onConflict conflictPolicy
 	onReplay   replayPolicy
-
-	client                      *client.Client
-	guard                       *replayGuard
-	losses                      *migrate.Losses
-	imported, skipped, messages int
 }
 
 func newImportCommand(in Invocation) *cobra.Command {
@@ -39,9 +33,9 @@ func newImportCommand(in Invocation) *cobra.Command {
 			migrate.NotCopied + "\n\n" +
 			"The file can be compressed with gzip. The command checks all of it before it creates a stream, so it copies " +
 			"a pipe to a temporary file. " +
-			"If a stream of a file cannot be imported completely, the command deletes it and fails. You can then " +
-			"repeat the import with --on-conflict skip. The command skips a stream if its expiry time has passed, " +
-			"or if its TTL has passed since the export.\n\n" +
+			"After an interruption, repeat the command: it compares each existing stream with the file, and appends only " +
+			"the rest. If a stream has other data, it fails before it changes anything. The command skips a stream if its " +
+			"expiry time has passed, or if its TTL has passed since the export.\n\n" +
 			serverImportHelp + replaceHelp + replayHelp + exitCodeHelp,
 		Example: "  mainstem import --input streams.json\n" +
 			"  mainstem import --input rooms.json.gz --on-conflict replace\n" +
@@ -51,16 +45,13 @@ func newImportCommand(in Invocation) *cobra.Command {
 			if remote.from == "" {
 				return i.run(cmd.Context())
 			}
-			if !cmd.Flags().Changed("on-conflict") {
-				i.onConflict = conflictFail
-			}
 			return remote.run(cmd.Context(), names, i.onConflict, i.onReplay)
 		},
 	}
 	i.addFlags(cmd)
 	i.addJSONFlag(cmd)
 	cmd.Flags().StringVarP(&i.input, "input", "i", "", "`FILE` to read (default: the standard input)")
-	i.onConflict.addFlag(cmd, conflictSkip)
+	i.onConflict.addFlag(cmd)
 	i.onReplay.addFlag(cmd)
 	remote.addSourceFlags(cmd)
 	return cmd
@@ -75,8 +66,8 @@ func (i *importer) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer in.Close()
-	i.losses = i.newLosses()
-	if i.client, err = i.connect(ctx); err != nil {
+	c := &copier{onConflict: i.onConflict, note: i.note, warnings: i.progress}
+	if c.client, err = i.connect(ctx); err != nil {
 		return err
 	}
 	var from io.Reader = in
@@ -91,7 +82,7 @@ func (i *importer) run(ctx context.Context) (err error) {
 	var export *migrate.Export
 	var noCopy *noCopyError
 	switch {
-	case errors.As(err, &noCopy) && i.onConflict != conflictFail && i.onReplay != replayFail:
+	case errors.As(err, &noCopy):
 		i.note("warning: the export is imported without a check, because it cannot be copied: %v", noCopy.cause)
 		export = migrate.UncheckedExport(noCopy.input)
 	case err != nil:
@@ -101,24 +92,41 @@ func (i *importer) run(ctx context.Context) (err error) {
 			return fmt.Errorf("%w; nothing was imported", err)
 		}
 	}
-	if i.guard, err = i.onReplay.newGuard(ctx, i.target, i.client, i.note); err != nil {
+	if c.guard, err = i.onReplay.newGuard(ctx, i.target, c.client, i.note); err != nil {
 		return err
 	}
-	if i.onConflict == conflictFail { // Check all names before the first stream is created.
-		if err := i.checkNames(ctx, export); err != nil {
+	streams := originalsOf(export, i.newLosses())
+	if noCopy == nil {
+		if err := c.check(ctx, streams); err != nil {
 			return err
 		}
 	}
-	if err := i.guard.checkAll(ctx, i.onConflict, func(visit func(string) error) error { return eachName(export, visit) }); err != nil {
-		return err
-	}
 	reader.progress = newProgress(i.progress, i.quiet, size, 0)
-	err = export.Read(func(s migrate.ExportedStream, messages migrate.Messages) error {
-		return i.importStream(ctx, s, messages)
-	})
+	err = c.run(ctx, streams)
 	reader.progress.end()
-	return errors.Join(err, i.printResult(map[string]int{"imported": i.imported, "messages": i.messages, "skipped": i.skipped},
-		"imported %d streams with %d messages, skipped %d", i.imported, i.messages, i.skipped))
+	imported, skipped := len(c.copied), len(c.skipped)
+	return errors.Join(err, i.printResult(map[string]int{"imported": imported, "messages": c.messages, "skipped": skipped},
+		"imported %d streams with %d messages, skipped %d", imported, c.messages, skipped))
+}
+
+func originalsOf(export *migrate.Export, losses *migrate.Losses) originals {
+	return func(visit func(original) error) error {
+		return export.Read(func(s migrate.ExportedStream, messages migrate.Messages) error {
+			name, err := s.StreamName()
+			if err != nil {
+				return err
+			}
+			options, expires, err := s.CreateOptions(time.Now())
+			if err != nil {
+				return err
+			}
+			o := original{Stream: migrate.Stream{Name: name, Options: options, Messages: messages, Losses: losses}}
+			if !expires.IsZero() && !expires.After(time.Now()) {
+				o.expiredAt = expires.Format(time.RFC3339)
+			}
+			return visit(o)
+		})
+	}
 }
 
 // noCopyError is the error of seekable if it cannot write a temporary file.
@@ -127,9 +135,7 @@ type noCopyError struct {
 	input io.Reader // the whole input
 }
 
-func (e *noCopyError) Error() string {
-	return fmt.Sprintf("copy the input to a temporary file: %v; name a file, or set TMPDIR to a directory with space", e.cause)
-}
+func (e *noCopyError) Error() string { return "copy the input to a temporary file: " + e.cause.Error() }
 
 // seekable returns in itself if it is a file, or a temporary copy. The caller must call remove at
 // the end, also after an error.
@@ -160,54 +166,4 @@ func seekable(in io.Reader) (file io.ReadSeeker, remove func(), err error) {
 			return nil, remove, fmt.Errorf("read the input: %w", err)
 		}
 	}
-}
-
-// checkNames returns an error if one of the streams exists, or if a name occurs twice.
-func (i *importer) checkNames(ctx context.Context, export *migrate.Export) error {
-	seen := map[string]bool{}
-	return eachName(export, func(name string) error {
-		exists, err := streamExists(ctx, i.client, name)
-		if err == nil && (exists || seen[name]) {
-			err = migrate.ExistsError(name)
-		}
-		seen[name] = true
-		return err
-	})
-}
-
-func eachName(export *migrate.Export, visit func(name string) error) error {
-	return export.Read(func(s migrate.ExportedStream, _ migrate.Messages) error {
-		name, err := s.StreamName()
-		if err != nil {
-			return err
-		}
-		return visit(name)
-	})
-}
-
-func (i *importer) importStream(ctx context.Context, s migrate.ExportedStream, messages migrate.Messages) error {
-	name, err := s.StreamName()
-	if err != nil {
-		return err
-	}
-	options, expires, err := s.CreateOptions(time.Now())
-	if err != nil {
-		return err
-	}
-	if !expires.IsZero() && !expires.After(time.Now()) {
-		i.skipped++
-		i.note("skipped %s, which expired at %s", displayName(name), expires.Format(time.RFC3339))
-		return nil
-	}
-	count := 0
-	created, err := i.onConflict.create(ctx, i.client, migrate.Stream{Name: name, Options: options, Losses: i.losses,
-		Messages: observed(messages, func([]byte) { count++ })}, i.guard, i.progress)
-	switch {
-	case created:
-		i.imported, i.messages = i.imported+1, i.messages+count
-	case err == nil:
-		i.skipped++
-		i.note("skipped %s, which already exists", displayName(name))
-	}
-	return err
 }

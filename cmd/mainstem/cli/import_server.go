@@ -30,8 +30,7 @@ const (
 const serverImportHelp = "With --from, the command copies streams from another server of the protocol to Mainstem. " +
 	"Name them as arguments or with --names. Without names, the source must be Mainstem. Repeat the command " +
 	"after an interruption: it compares the existing data with the source and appends only the rest, so it " +
-	"also needs the permission to read. --on-conflict then applies only to streams with different data, and its " +
-	"default is fail.\n\n" +
+	"also needs the permission to read. --on-conflict then applies only to streams with different data.\n\n" +
 	"--from copies up to 1,000,000 streams, and keeps one response of up to 1 GiB in memory for each of --parallel. " +
 	"Copying renews a TTL on both servers. --resume compares only the part of each stream that it copied last. The " +
 	"command sends smaller appends if the target rejects a body, but cannot split a JSON message.\n\n"

@@ -10,6 +10,7 @@ import (
 
 	"mainstem/client"
 	"mainstem/cmd/mainstem/migrate"
+	"mainstem/internal/shell"
 )
 
 const replaceHelp = "--on-conflict replace saves the new and the old stream in TMPDIR, which needs 4/3 of their " +
@@ -102,7 +103,7 @@ func swapStream(ctx context.Context, c *client.Client, s migrate.Stream, old cli
 			return fmt.Errorf("%w; there is no copy of the damaged stream %s; repeat the command", err, s.Name)
 		}
 		return fmt.Errorf("%w; %s has the previous content of %s; restore it with: mainstem import --on-conflict "+
-			"replace --input %[2]s%[4]s", err, previous, s.Name, guard.skipFlag())
+			"replace --input %s%s", err, previous, s.Name, shell.Quote(string(previous)), guard.flag())
 	}
 	switch err := c.Delete(uninterrupted, s.Name); {
 	case migrate.IsRejection(err):

@@ -16,26 +16,30 @@ import (
 	"github.com/spf13/cobra"
 
 	"mainstem/client"
+	"mainstem/internal/shell"
 	"mainstem/stream"
 	"mainstem/stream/subs"
 )
 
-const replayHelp = "A subscription delivers a copy as new messages with new keys, so its workers repeat their effects. " +
-	"The command names these subscriptions if its token has the scope admin. To avoid the replay, stop their workers " +
-	"and webhook receivers, and use --on-replay skip.\n\n"
+const replayHelp = "A subscription delivers a copy as new messages with new keys, so its workers would repeat their effects. " +
+	"The command therefore refuses such a stream. Stop the workers and webhook receivers and use --on-replay skip, or " +
+	"accept the replay with --on-replay deliver.\n\n"
 
 // replayPolicy is the value of --on-replay: it decides what import and restore do if a subscription covers a copy.
 type replayPolicy string
 
 const (
-	replayWarn replayPolicy = "warn"
-	replayFail replayPolicy = "fail"
-	replaySkip replayPolicy = "skip"
+	replayFail    replayPolicy = "fail"
+	replaySkip    replayPolicy = "skip"
+	replayDeliver replayPolicy = "deliver"
 )
 
+// hiddenSubscriptions stands for the subscriptions whose IDs the token may not learn. No ID is empty.
+const hiddenSubscriptions = ""
+
 func (p *replayPolicy) addFlag(cmd *cobra.Command) {
-	cmd.Flags().StringVar((*string)(p), "on-replay", string(replayWarn), "`ACTION` if a subscription would deliver a copy: "+
-		"warn names it, fail does not copy the stream, skip moves its cursor past the copy (stop its workers first)")
+	cmd.Flags().StringVar((*string)(p), "on-replay", string(replayFail), "`ACTION` if a subscription would deliver a copy: "+
+		"fail does not copy the stream, skip moves the cursor past the copy (stop the workers first), deliver accepts it")
 }
 
 // replayGuard applies a replayPolicy, and implements migrate.Guard. It is safe for concurrent use.
@@ -44,8 +48,9 @@ type replayGuard struct {
 	streams       *client.Client
 	api           *subscriptionCommands
 	subscriptions []coverage
+	asksServer    bool // The token cannot list subscriptions, so each name needs a request.
 
-	mu    sync.Mutex // guards named and the calls of note
+	mu    sync.Mutex // guards api, which serves one request at a time, named, and the calls of note
 	named map[string]bool
 	note  func(string, ...any)
 }
@@ -59,25 +64,32 @@ type coverage struct {
 
 // newGuard reads the subscriptions of the server that c uses.
 func (p replayPolicy) newGuard(ctx context.Context, t *target, c *client.Client, note func(string, ...any)) (*replayGuard, error) {
-	if p != replayWarn && p != replayFail && p != replaySkip {
-		return nil, fmt.Errorf("--on-replay %s: use warn, fail or skip", p)
+	if p != replayFail && p != replaySkip && p != replayDeliver {
+		return nil, fmt.Errorf("--on-replay %s: use fail, skip or deliver", p)
 	}
 	api, err := subscriptionsAt(t)
 	if err != nil {
 		return nil, err
 	}
 	g := &replayGuard{policy: p, streams: c, api: api, named: map[string]bool{}, note: note}
-	err = g.load(ctx)
-	switch status := refusalStatus(err); {
-	case err == nil:
-	case p != replayWarn:
-		return nil, fmt.Errorf("--on-replay %s: list the subscriptions: %w", p, err)
-	case status == http.StatusUnauthorized || status == http.StatusForbidden:
-		note("warning: subscriptions may deliver the copies again; a token with the scope admin would name them")
-	case status != http.StatusNotFound && status != http.StatusBadRequest: // Other servers have no such list.
-		note("warning: subscriptions may deliver the copies again, and listing them has failed: %v", err)
+	if p == replayDeliver {
+		return g, nil
+	}
+	switch err = g.load(ctx); refusalStatus(err) {
+	case http.StatusForbidden:
+		g.asksServer = true
+	case http.StatusNotFound, http.StatusBadRequest, http.StatusMethodNotAllowed, http.StatusNotImplemented: // The server has none.
+	default:
+		return g, unknownReplay(err)
 	}
 	return g, nil
+}
+
+func unknownReplay(err error) error {
+	if err == nil || refusalStatus(err) == http.StatusUnauthorized {
+		return err
+	}
+	return fmt.Errorf("check whether subscriptions would deliver the copies again: %w; --on-replay deliver omits this check", err)
 }
 
 // subscriptionsAt returns a client for the subscriptions of a target for streams.
@@ -99,21 +111,13 @@ func subscriptionsAt(t *target) (*subscriptionCommands, error) {
 	return api, nil
 }
 
-// checkAll applies replayFail to all names before the first copy, so that one error names every affected subscription.
-func (g *replayGuard) checkAll(ctx context.Context, onConflict conflictPolicy, each func(visit func(name string) error) error) error {
-	if g.policy != replayFail {
-		return nil
-	}
+// checkAll applies the policy to all names before the first copy, so that one error names every affected subscription.
+func (g *replayGuard) checkAll(ctx context.Context, each func(visit func(name string) error) error) error {
 	first, count, affected := "", 0, map[string]bool{}
 	err := each(func(name string) error {
-		ids := g.covering(name)
-		if len(ids) == 0 {
-			return nil
-		}
-		if onConflict == conflictSkip {
-			if exists, err := streamExists(ctx, g.streams, name); err != nil || exists {
-				return err
-			}
+		ids, err := g.covering(ctx, name)
+		if err != nil || !g.refuses(ids) {
+			return err
 		}
 		first, count = cmp.Or(first, name), count+1
 		for _, id := range ids {
@@ -130,27 +134,46 @@ func (g *replayGuard) checkAll(ctx context.Context, onConflict conflictPolicy, e
 	return replayError(first, slices.Sorted(maps.Keys(affected)))
 }
 
+func (g *replayGuard) refuses(ids []string) bool {
+	return len(ids) > 0 && g.policy == replayFail || slices.Contains(ids, hiddenSubscriptions)
+}
+
 func replayError(streams string, ids []string) error {
+	if i := slices.Index(ids, hiddenSubscriptions); i >= 0 {
+		ids = append(slices.Delete(ids, i, i+1), "some that need a token with the scope subscribe")
+	}
 	return &client.Error{Status: http.StatusConflict, Detail: fmt.Sprintf("these subscriptions would deliver %s again: %s; "+
-		"stop their workers and use --on-replay skip, or accept this with --on-replay warn", streams, strings.Join(ids, ", "))}
+		"stop their workers and use --on-replay skip, or accept this with --on-replay deliver", streams, strings.Join(ids, ", "))}
+}
+
+// checkComplete refuses to guess about the cursors of a stream that already has all data. It can be a copy whose command was
+// killed before it moved them, or an original with messages that still need to be handled.
+func (g *replayGuard) checkComplete(ctx context.Context, name string) error {
+	if g.policy != replaySkip {
+		return nil
+	}
+	ids, err := g.covering(ctx, name)
+	if err != nil || len(ids) == 0 {
+		return err
+	}
+	return &client.Error{Status: http.StatusConflict, Detail: name + " already has all data, but its subscriptions may not have " +
+		"skipped it; --on-conflict replace copies it again and moves their cursors, and --on-conflict skip leaves them"}
 }
 
 // BeforeCopy names each subscription of a stream once, or refuses the stream.
-func (g *replayGuard) BeforeCopy(name string) error {
-	ids := g.covering(name)
-	if len(ids) > 0 && g.policy == replayFail {
+func (g *replayGuard) BeforeCopy(ctx context.Context, name string) error {
+	ids, err := g.covering(ctx, name)
+	if err != nil {
+		return err
+	}
+	if g.refuses(ids) {
 		return replayError(name, ids)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, id := range ids {
-		switch {
-		case g.named[id]:
-		case g.policy == replaySkip:
+		if !g.named[id] {
 			g.note("the subscription %s skips %s and further copies; keep its workers stopped until this command ends", id, name)
-		default:
-			g.note("warning: the subscription %s will deliver %s again, with new keys (further streams are not named); "+
-				"--on-replay avoids this", id, name)
 		}
 		g.named[id] = true
 	}
@@ -159,16 +182,19 @@ func (g *replayGuard) BeforeCopy(name string) error {
 
 // AfterCopy moves the cursors to the end of the copied data, if the policy is replaySkip.
 func (g *replayGuard) AfterCopy(ctx context.Context, name, tail string) error {
-	ids := g.covering(name)
-	if len(ids) == 0 || g.policy != replaySkip {
+	if g.policy != replaySkip {
 		return nil
 	}
 	ctx = context.WithoutCancel(ctx) // The copy remains after Ctrl-C. Each request has its own timeout.
+	ids, err := g.covering(ctx, name)
+	if err != nil || len(ids) == 0 {
+		return err
+	}
 	info, err := g.streams.Head(ctx, name)
 	if err == nil && info.Closed && info.Next == tail {
 		tail = "now" // Only this skips the close too.
 	}
-	g.mu.Lock() // A nodeClient serves one request at a time.
+	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, id := range ids {
 		if err == nil {
@@ -179,18 +205,21 @@ func (g *replayGuard) AfterCopy(ctx context.Context, name, tail string) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("%s is copied, but not skipped: %w; run `mainstem subscription skip ID %[1]s --offset %[3]s` for %s",
-			name, err, tail, strings.Join(ids, ", "))
+		commands := make([]string, len(ids))
+		for i, id := range ids {
+			commands[i] = shell.Command("mainstem subscription skip --offset "+tail, id, name)
+		}
+		return fmt.Errorf("%s is copied, but not skipped: %w; run `%s`", name, err, strings.Join(commands, "; "))
 	}
 	return nil
 }
 
-// skipFlag returns the flag that a suggested import needs to skip its copies too, or "".
-func (g *replayGuard) skipFlag() string {
-	if g.policy != replaySkip {
+// flag returns the flag that gives a suggested import the same policy, or "".
+func (g *replayGuard) flag() string {
+	if g.policy == replayFail {
 		return ""
 	}
-	return " --on-replay skip"
+	return " --on-replay " + string(g.policy)
 }
 
 func isEmptyCopy(info client.Info) bool {
@@ -198,17 +227,38 @@ func isEmptyCopy(info client.Info) bool {
 	return err == nil && tail.Pos == 0
 }
 
-func (g *replayGuard) covering(text string) (ids []string) {
-	name, err := stream.ParseName(text)
-	if err != nil {
-		return nil // The creation of the copy reports it.
+// covering returns the IDs of the subscriptions that would deliver a stream.
+func (g *replayGuard) covering(ctx context.Context, text string) (ids []string, err error) {
+	name, invalid := stream.ParseName(text)
+	if invalid != nil {
+		return nil, nil //nolint:nilerr // The creation of the copy reports it.
+	}
+	if g.asksServer {
+		return g.ask(ctx, name)
 	}
 	for _, s := range g.subscriptions {
 		if s.explicit[name] || s.pattern != nil && s.pattern.Match(name) {
 			ids = append(ids, s.id)
 		}
 	}
-	return ids
+	return ids, nil
+}
+
+func (g *replayGuard) ask(ctx context.Context, name stream.Name) ([]string, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	var found struct {
+		IDs    []string
+		Hidden int
+	}
+	body, err := g.api.request(ctx, http.MethodGet, g.api.basePath+"/__ds/subscriptions?delivering="+url.QueryEscape(string(name)), nil)
+	if err == nil {
+		err = json.Unmarshal(body, &found)
+	}
+	if found.Hidden > 0 {
+		found.IDs = append(found.IDs, hiddenSubscriptions)
+	}
+	return found.IDs, unknownReplay(err)
 }
 
 func (g *replayGuard) load(ctx context.Context) error {

@@ -52,6 +52,9 @@ func (s *streamCommands) updateCommand() *cobra.Command {
 			if !ok {
 				return at, errors.New("use " + stream.TimeExamples + ", or none")
 			}
+			if !at.After(time.Now()) {
+				return at, errors.New("this time has passed, so the stream would be deleted at once; to do that, use `mainstem stream delete`")
+			}
 			return at, nil
 		}))
 	f.Func("ttl-after-close", "use this `DURATION` as the TTL after the stream is closed",

@@ -35,9 +35,9 @@ type Stream struct {
 	Losses   *Losses
 }
 
-// ExistsError returns the error for a name that the target already has.
-func ExistsError(name string) error {
-	detail := name + " already exists; use --on-conflict skip or replace"
+// existsError returns the error for a stream of the target that a copy cannot continue.
+func existsError(name, state string) error {
+	detail := name + " already exists" + state + "; --on-conflict skip keeps it, and --on-conflict replace replaces it"
 	return &client.Error{Status: http.StatusConflict, Reason: "STREAM_EXISTS", Detail: detail}
 }
 
@@ -61,7 +61,7 @@ func (s Stream) Create(ctx context.Context, target *client.Client) (tail string,
 	}
 	// Without a 201, the stream can come from a request whose response was lost. It is empty then.
 	if !created && !isEmpty(ctx, target, s.Name) {
-		return "", cmp.Or(err, ExistsError(s.Name))
+		return "", cmp.Or(err, existsError(s.Name, ""))
 	}
 	if err == nil {
 		tail, err = s.fill(ctx, target, info.Next)
@@ -115,33 +115,40 @@ func explainBlocked(name string, err error) error {
 		"blocks the name " + name + "; `mainstem stream erase` frees the name, and removes the data that the forks inherit"}
 }
 
-// fill appends the messages. It uses a producer, so that the client can repeat an append.
+// fill appends the messages. It uses a producer, so that the client can repeat an append, and names the tail, so that a late
+// request of a killed process cannot follow the appends of Complete.
 func (s Stream) fill(ctx context.Context, target *client.Client, tail string) (string, error) {
 	producer := client.Producer{ID: producerID}
 	b := newBatcher(s.Options.ContentType, uint64(s.Options.RetentionBytes), func(body []byte) error {
 		next, err := target.Append(ctx, s.Name, body,
-			client.AppendOptions{ContentType: s.Options.ContentType, Producer: &producer})
+			client.AppendOptions{ContentType: s.Options.ContentType, Producer: &producer, IfMatch: tail})
 		if err == nil {
 			tail = next
 			producer.Seq++
 		}
 		return err
 	})
+	end, err := s.eachPart(b, b.appendAll)
+	if err == nil && end.Closed {
+		err = end.close(ctx, target, s.Name, "", s.Losses)
+	}
+	return tail, err
+}
+
+// eachPart passes the content of the stream to use, in parts that fit into an append of b.
+func (s Stream) eachPart(b *batcher, use func(content []byte) error) (End, error) {
 	var content []byte
 	end, err := s.Messages(func(message []byte) (err error) {
 		if len(content)+len(message)+len("[]") > b.bytesMax {
-			err, content = b.appendAll(content), content[:0]
+			err, content = use(content), content[:0]
 		}
 		content = b.media.appendMessage(content, message)
 		return err
 	})
 	if err == nil {
-		err = b.appendAll(content)
+		err = use(content)
 	}
-	if err == nil && end.Closed {
-		err = end.close(ctx, target, s.Name, "", s.Losses)
-	}
-	return tail, err
+	return end, err
 }
 
 // isEmpty reports whether a stream exists without data. It also works after ctx has ended.

@@ -20,6 +20,7 @@
 //	migration.go   passes over all streams
 //	copy.go        the copy of one stream
 //	create.go      a new stream that is complete or absent, and the size of appends
+//	complete.go    the rest of a stream from a file or a backup
 //	end.go         the close of a copy, with its reason
 //	policy.go      changes of the lifetime and the retention
 //	losses.go      the warnings about what a copy lacks

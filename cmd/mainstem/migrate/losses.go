@@ -20,7 +20,7 @@ const (
 	LostCheckpoints Loss = "has checkpoints, which its copy lacks"
 
 	lostLease Loss = "has a writer with a lease, which its copy lacks; the copy stays open, and its readers wait; " +
-		"after the original has ended, copy it again with --on-conflict replace, from a new export or backup if you use one; " +
+		"after the original has ended, copy it again, from a new export or backup if you use one; " +
 		"do not close the copy, because a failed answer would look complete"
 	lostNumbers Loss = "was trimmed, so the numbers of its messages change; those of the copy begin at 0"
 	lostSource  Loss = "is a fork; its copy has all data, but no forked_from"

@@ -52,7 +52,7 @@ type Config struct {
 
 // Guard is called around each update of a copy, concurrently for different streams. An error fails the stream.
 type Guard interface {
-	BeforeCopy(name string) error
+	BeforeCopy(ctx context.Context, name string) error
 	AfterCopy(ctx context.Context, name, tail string) error
 }
 
@@ -306,7 +306,7 @@ func (m *migration) guardedCopy(ctx context.Context, e *entry, info client.Info)
 	if m.Guard == nil {
 		return m.copy(ctx, e, info)
 	}
-	if err := m.Guard.BeforeCopy(info.Name); err != nil {
+	if err := m.Guard.BeforeCopy(ctx, info.Name); err != nil {
 		return err
 	}
 	if err := m.copy(ctx, e, info); err != nil {

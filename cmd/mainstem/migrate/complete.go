@@ -1,0 +1,72 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+
+	"mainstem/client"
+)
+
+// Compare reports whether the existing stream with the name of s lacks some of its data or its close. It returns an error if
+// that stream is not a beginning of s. It changes nothing.
+func (s Stream) Compare(ctx context.Context, target *client.Client) (isIncomplete bool, err error) {
+	_, isIncomplete, err = s.complete(ctx, target, nil)
+	return isIncomplete, err
+}
+
+// Complete is Compare, and adds what is missing. It calls permit before each change, and returns the tail. The stream keeps its
+// lifetime, its retention and any labels that it has.
+func (s Stream) Complete(ctx context.Context, target *client.Client, permit func() error) (tail string, wasIncomplete bool, err error) {
+	return s.complete(ctx, target, permit)
+}
+
+// complete changes nothing if permit is nil.
+func (s Stream) complete(ctx context.Context, target *client.Client, permit func() error) (tail string, isIncomplete bool, err error) {
+	c := streamCopy{target: target, info: client.Info{Name: s.Name, ContentType: s.Options.ContentType},
+		targetOffset: client.Start, appended: func(int) {}}
+	switch c.existing, err = target.Head(ctx, s.Name); {
+	case err != nil:
+		return "", false, err
+	case mediaTypeOf(c.existing.ContentType) != mediaTypeOf(s.Options.ContentType):
+		return "", false, existsError(s.Name, " with another content type")
+	case c.existing.Earliest != "":
+		return "", false, existsError(s.Name, ", and cannot be compared because it was trimmed")
+	}
+	change := func(do func() error) error {
+		if isIncomplete = true; permit == nil {
+			return nil
+		}
+		if err := permit(); err != nil {
+			return err
+		}
+		return do()
+	}
+	c.batcher = newBatcher(s.Options.ContentType, uint64(s.Options.RetentionBytes), func(body []byte) error {
+		return change(func() error { return c.append(ctx, body) })
+	})
+	if err := c.readTarget(ctx); err != nil {
+		return "", false, err
+	}
+	end, err := s.eachPart(c.batcher, func(content []byte) error { return c.store(ctx, content) })
+	switch {
+	case errors.Is(err, errDiffers):
+		return "", false, existsError(s.Name, " with other data")
+	case err != nil:
+		return "", false, err
+	case len(c.unmatched) > 0 || c.existing.Closed && !end.Closed:
+		return "", false, existsError(s.Name, ", and has later changes")
+	case c.existing.Closed:
+		end.checkReason(c.existing, s.Losses)
+		return c.targetOffset, false, nil
+	}
+	if c.existing.Labels == "" && s.Options.Labels != "" {
+		err = change(func() error {
+			_, err := target.SetLabels(ctx, s.Name, s.Options.Labels)
+			return err
+		})
+	}
+	if err == nil && end.Closed {
+		err = change(func() error { return end.close(ctx, target, s.Name, c.targetOffset, s.Losses) })
+	}
+	return c.targetOffset, isIncomplete, err
+}
