@@ -23,8 +23,8 @@ func subscriptionChecks(x Examination) []check {
 	}
 	return []check{{name: "subscriptions", needs: anyStatus, ok: "no subscription fails", run: checkSubscriptions,
 		risk: "nobody processes the affected streams, and their data can expire before that",
-		fix: "run `mainstem subscription show ID`, and repair the handler, the receiver or the wake stream; retries continue until you " +
-			"run `mainstem subscription skip` or `mainstem subscription delete`"},
+		fix: "run `mainstem subscription show ID`, and repair the handler, the receiver or the wake stream; " +
+			"`mainstem subscription skip ID STREAM` drops one failing message, and `mainstem subscription pause ID` stops the retries"},
 		{name: "subscription workers", needs: everyStatus, ok: "no subscription has old unprocessed data"}}
 }
 

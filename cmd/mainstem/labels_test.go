@@ -11,7 +11,7 @@ func TestCommandsChangeShowAndCopyLabels(t *testing.T) {
 	}
 	_, base := dev(t)
 	must(t, base, "", "", "create", "plain")
-	must(t, base, "", "TAIL\n", "list", "--long")
+	must(t, base, "", "CLOSE REASON  LABELS\n", "list", "--long")
 	must(t, base, "", "", "create", "a", "--label", "title=Café, \x1b[2J\n\t\u202e&", "--label", "draft=1")
 	must(t, base, "", "", "append", "a", "x", "--label", "state=running")
 	must(t, base, "", "", "fork", "a", "b", "--label", "title=two words")

@@ -39,14 +39,15 @@ func TestAnOperatorFindsAndSkipsAFailingMessage(t *testing.T) {
 	expectMetrics(1, 0, 0)
 	failThirdMessage(t, base+"/__ds/subscriptions/mailer/fetch")
 	expectMetrics(1, 1, 1)
-	expect("subscription list", `mailer fetch orders/\* failing 1 0 workers:1 0 - 1 failing stream`)
-	expect("subscription show mailer", `status failing .* pod pod/1 idle 0 .* orders/1 2 1 .* no address`)
+	expect("subscription list", `mailer orders/\* failing 1 stream 1 mailer: The handler is failing on 1 stream`)
+	expect("subscription show mailer", `orders/1: no address status failing .* orders/1 2 3 1 failure.* pod/1 idle 0 `)
 	expect("doctor", `subscription "mailer" fails: the handler or its worker has failed on 1 of its streams`)
 	if _, overview := get(t, root+"/v1/cluster/overview"); strings.Contains(overview, "no address") {
 		t.Fatalf("the public overview has the handler's error: %s", overview)
 	}
 
 	expect("subscription skip mailer orders/1", `^moved the cursor of orders/1 to \S+ skipped 1 message$`)
+	expect("subscription skip mailer orders/1", `has not failed and is not running.* use the offset index:4`)
 	expect("subscription list", " active 1 ")
 	expect("subscription skip mailer orders/1 --offset=index:5 --json", `"done":true,.*"skipped":2`)
 	expect("subscription skip mailer orders/1 --offset=index:5", `^moved the cursor of \S+ to \S+ skipped 0 messages$`)
@@ -56,6 +57,16 @@ func TestAnOperatorFindsAndSkipsAFailingMessage(t *testing.T) {
 		expect("subscription rewind mailer --offset=time:2020-01-01 "+target, "^(moved|rewound) ")
 		expect("subscription skip mailer orders/1 --offset=now", `^moved the cursor of \S+ to \S+ skipped 5 messages$`)
 		expect("subscription rewind mailer --offset=time:soon "+target, "a time such as")
+	}
+
+	expect("subscription delete mailer", "not deleted, because it has 1 worker, such as pod/1")
+	mustDo(t, "POST", base+"/__ds/subscriptions/mailer/fetch", "application/json", `{"worker":"pod/1","stop":true}`, 200)
+	expect("subscription delete mailer", "^deleted mailer$")
+	for flags, backlog := range map[string]string{"": "1 stream", "--from=now": "0 streams"} {
+		expect("subscription create late --pattern=orders/* "+flags, "^created late$")
+		expect("subscription show late", "backlog "+backlog)
+		mustDo(t, "POST", base+"/__ds/subscriptions/late/fetch", "application/json", `{"worker":"killed","wait_ms":0}`, 200)
+		expect("subscription delete late --force", "^deleted late$")
 	}
 }
 

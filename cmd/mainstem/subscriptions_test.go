@@ -53,8 +53,8 @@ func TestSubscriptionCommands(t *testing.T) {
 		text, _ := ask("list")
 		return strings.Contains(text, "failed")
 	})
-	wants([]string{"night/shift", "pull-wake", "jobs/*", "GENERATION"}, "list")
-	wants([]string{"night/shift", "wake/none", "night shift", "jobs/1", "glob", "5s"}, "show", "night/shift")
+	wants([]string{"night/shift", "jobs/*", "BACKLOG"}, "list")
+	wants([]string{"wake/none", "night shift", "jobs/1", "pending", "5s"}, "show", "night/shift")
 	text, _ := ask("list", "--json")
 	var list struct {
 		Subscriptions []struct {

@@ -106,7 +106,7 @@ var (
 	SubscriptionsFail = declare(Kind{Name: "subscriptions_fail", Check: "subscriptions", Severity: Advice,
 		Summary: "the wakes of subscriptions cannot be delivered",
 		Risk:    "nobody processes the streams of such a subscription, and their data can expire before that",
-		Fix:     "repair the receiver or the wake stream, or run `mainstem subscription delete`; the leader continues to retry",
+		Fix:     "repair the receiver or the wake stream, or run `mainstem subscription pause ID`; the leader continues to retry",
 		Runbook: "DeliveryLag", Ends: "when the wakes are delivered, or the subscriptions are deleted", HasOwnAlert: true, CauseIsMessage: true})
 	SubscriptionLag = declare(Kind{Name: "subscription_lag", Check: "subscription workers", Severity: Advice,
 		Summary: "a subscription has had unprocessed data for more than an hour", Risk: "the data can expire before a worker processes it",

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -34,7 +33,7 @@ func (s *streamCommands) listCommand() *cobra.Command {
 		}),
 	}
 	cmd.Flags().BoolVarP(&long, "long", "l", false,
-		"print the content type, the state, the size, the last write, the creation time, the tail and the labels, too")
+		"print the content type, the state, the size, the last write, the creation time, the tail, the close reason and the labels, too")
 	cmd.Flags().StringArrayVar(&filters, "label", nil,
 		"list only the streams with the label `KEY[=VALUE]`; you can repeat this flag")
 	return cmd
@@ -59,52 +58,24 @@ func (s *streamCommands) list(streams iter.Seq2[client.Info, error], long bool) 
 			return err
 		}
 	}
-	return table.flush()
+	return table.table.Flush()
 }
 
 // streamTable prints one page at a time, which limits its memory.
 type streamTable struct {
 	out   io.Writer
 	table *tabwriter.Writer
-	page  []client.Info
-
-	hasHeader bool
-	// isWide adds two columns, from the first page on that has labels, or in a terminal an expired lease. Scripts that are
-	// older than these columns take the last one for the tail, and their streams can have leases.
-	isWide bool
+	rows  int
 }
 
 func (t *streamTable) add(info client.Info) error {
-	if t.page = append(t.page, info); len(t.page) < listPageSize {
+	if t.rows == 0 {
+		fmt.Fprintln(t.table, "NAME\tTYPE\tSTATE\tSIZE\tLAST WRITE\tCREATED\tTAIL\tCLOSE REASON\tLABELS")
+	}
+	fmt.Fprintln(t.table, streamRow(nameFor(t.out, info.Name), info))
+	if t.rows++; t.rows%listPageSize != 0 {
 		return nil
 	}
-	return t.flush()
-}
-
-func (t *streamTable) flush() error {
-	needsColumns := func(info client.Info) bool {
-		return info.Labels != "" || info.CloseReason == client.ClosedByLease && isTerminal(t.out)
-	}
-	const header = "NAME\tTYPE\tSTATE\tSIZE\tLAST WRITE\tCREATED\tTAIL"
-	switch {
-	case !t.isWide && slices.ContainsFunc(t.page, needsColumns):
-		t.isWide = true
-		fmt.Fprintln(t.table, header+"\tCLOSE REASON\tLABELS")
-	case !t.hasHeader && len(t.page) > 0:
-		fmt.Fprintln(t.table, header)
-	}
-	for _, info := range t.page {
-		row := streamRow(nameFor(t.out, info.Name), info)
-		if t.isWide {
-			reason := info.CloseReason
-			if info.CloseCause != "" && isTerminal(t.out) { // Scripts compare the reason.
-				reason += " (" + info.CloseCause + ")"
-			}
-			row += "\t" + cmp.Or(escapeControls(reason, ""), "-") + "\t" + cmp.Or(formatLabels(info.Labels), "-")
-		}
-		fmt.Fprintln(t.table, row)
-	}
-	t.page, t.hasHeader = t.page[:0], true
 	return t.table.Flush()
 }
 
@@ -116,8 +87,13 @@ func streamRow(name string, info client.Info) string {
 	if info.SizeBytes != nil {
 		size = formatBytes(int64(*info.SizeBytes))
 	}
+	reason := info.CloseReason
+	if info.CloseCause != "" {
+		reason += " (" + info.CloseCause + ")"
+	}
 	return strings.Join([]string{name, escapeControls(info.ContentType, ""), state, size,
-		inWholeSeconds(info.LastWriteAt), inWholeSeconds(info.CreatedAt), info.Next}, "\t")
+		inWholeSeconds(info.LastWriteAt), inWholeSeconds(info.CreatedAt), info.Next,
+		cmp.Or(escapeControls(reason, ""), "-"), cmp.Or(formatLabels(info.Labels), "-")}, "\t")
 }
 
 // inWholeSeconds shortens a time in the format of RFC 3339. It returns "-" if there is none.

@@ -2,15 +2,19 @@ package cli
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"mainstem/httpapi/adminapi/wire"
+	"mainstem/internal/shell"
 )
 
 // subscriptionCommands are the commands that use the subscriptions of a server.
@@ -33,22 +37,14 @@ func newSubscriptionCommand(in Invocation) *cobra.Command {
 		"`PATH` of the streams on the server")
 	cmd.AddCommand(
 		s.createCommand(), s.showCommand(), s.rewindCommand(), s.skipCommand(), s.setWebhookCommand(),
-		s.pauseCommand(), s.resumeCommand(), s.setLeaseCommand(),
+		s.pauseCommand(), s.resumeCommand(), s.setLeaseCommand(), s.deleteCommand(),
 		&cobra.Command{
 			Use: "list", Short: "List the subscriptions", Args: noArgs, Aliases: []string{"ls"},
 			Long: "List the subscriptions with their status, backlog and workers, followed by any problems. The status is " +
-				"failing if the handler fails on some streams, failed if a webhook or wake stream cannot be reached, and " +
-				"paused after `mainstem subscription pause`. A terminal also shows no workers for an unattended backlog, " +
-				"and slow for a handler call that has run for five minutes.\n\n" +
-				"Files and pipes get a wider table with stable columns, where HOLDER is the worker that claimed the wake " +
-				"or the number of fetching workers. The problems go to standard error.",
+				"failing if the handler fails on some streams, failed if a webhook or wake stream cannot be reached, " +
+				"paused after `mainstem subscription pause`, no workers for an unattended backlog, and slow for a handler " +
+				"call that has run for five minutes. The problems go to standard error. In scripts, use --json.",
 			RunE: func(cmd *cobra.Command, _ []string) error { return s.list(cmd.Context()) },
-		},
-		&cobra.Command{
-			Use: "delete ID", Short: "Delete a subscription", Args: argCount(1, 1), SuggestFor: []string{"rm",
-				"remove"},
-			Long: "Delete a subscription and its cursors. Any further acknowledgements from its workers are rejected.",
-			RunE: func(cmd *cobra.Command, args []string) error { return s.delete(cmd.Context(), args[0]) },
 		},
 		&cobra.Command{
 			Use: "rotate-key", Short: "Replace the key that signs webhooks", Args: noArgs,
@@ -66,11 +62,35 @@ func (s *subscriptionCommands) path(id string) string {
 	return s.basePath + "/__ds/subscriptions/" + url.PathEscape(id)
 }
 
+func (s *subscriptionCommands) deleteCommand() *cobra.Command {
+	var force bool
+	cmd := &cobra.Command{
+		Use: "delete ID", Short: "Delete a subscription", Args: argCount(1, 1), SuggestFor: []string{"rm", "remove"},
+		Long: "Delete a subscription and its cursors. Stop its workers first: a worker that starts later creates the " +
+			"subscription again, and handles every message again. The command therefore fails while the subscription " +
+			"has workers. To stop the delivery and keep the cursors, use `mainstem subscription pause`.",
+		RunE: func(cmd *cobra.Command, args []string) error { return s.delete(cmd.Context(), args[0], force) },
+	}
+	cmd.Flags().BoolVar(&force, "force", false, "delete it although it has workers; a killed worker is still listed for a while")
+	return cmd
+}
+
 // delete fails if the subscription does not exist. The server does not report this, because the
 // protocol defines the deletion of a missing subscription as a success.
-func (s *subscriptionCommands) delete(ctx context.Context, id string) error {
-	if _, err := s.request(ctx, http.MethodGet, s.path(id), nil); err != nil {
+func (s *subscriptionCommands) delete(ctx context.Context, id string, force bool) error {
+	body, err := s.request(ctx, http.MethodGet, s.path(id), nil)
+	if err != nil {
 		return explainMissingSubscription(err)
+	}
+	var d subscriptionDetails
+	if err := json.Unmarshal(body, &d); err != nil {
+		return fmt.Errorf("decode the response: %w", err)
+	}
+	workers := slices.DeleteFunc(d.Workers, func(w subscriptionWorker) bool { return w.Absent })
+	if len(workers) > 0 && !force {
+		return fmt.Errorf("%s was not deleted, because it has %s, such as %s; a worker that restarts would create it again and "+
+			"repeat all its messages; stop the workers first, and add --force if they were killed; to keep the cursors, run `%s`",
+			id, withUnit(len(workers), "worker"), cellText(workers[0].Worker), shell.Command("mainstem subscription pause", id))
 	}
 	if _, err := s.request(ctx, http.MethodDelete, s.path(id), nil); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"time"
@@ -23,9 +24,10 @@ func (s *subscriptionCommands) createCommand() *cobra.Command {
 		Use: "create ID", Short: "Create a subscription", Args: argCount(1, 1), SuggestFor: []string{"add", "new"},
 		Long: "Create a subscription. By default, workers fetch its messages. With --webhook, the server calls a URL " +
 			"when there is new data, and with --wake-stream it appends a wake event to a stream.\n\n" +
-			"A subscription delivers only new data unless you pass --from start. If it already exists with the same " +
+			"Workers that fetch also get the existing messages, as with `consume` in the libraries. Webhooks and wake " +
+			"streams report only new data. --from changes this. If the subscription already exists with the same " +
 			"settings, the command succeeds without changing it.",
-		Example: "  mainstem subscription create mailer --pattern 'orders/*' --from start\n" +
+		Example: "  mainstem subscription create mailer --pattern 'orders/*'\n" +
 			"  mainstem subscription create answers --pattern 'runs/**' --wake-on close \\\n" +
 			"    --webhook https://example.com/hook\n" +
 			"  mainstem subscription create jobs --pattern 'jobs/*' --wake-stream wake/jobs \\\n" +
@@ -50,7 +52,7 @@ func (s *subscriptionCommands) createCommand() *cobra.Command {
 	f.StringSliceVar(&c.wakeOn, "wake-on", []string{"append"}, "`EVENTS` that cause a wake: append, close, or append,close")
 	f.DurationVar(&c.minInterval, "min-interval", 0, "minimum `DURATION` between wakes, up to 24h")
 	f.DurationVar(&c.lease, "lease", subs.LeaseTTLDefault, "lease `DURATION`, within which a worker must acknowledge or renew, from 1s to 10m")
-	f.StringVar(&c.from, "from", "now", "starting `POSITION` in existing streams: now or start")
+	f.StringVar(&c.from, "from", "", "starting `POSITION` in existing streams: now or start (default: start for workers that fetch, else now)")
 	f.StringVar(&c.description, "description", "", "free `TEXT` to show to operators")
 	return cmd
 }
@@ -70,7 +72,7 @@ func (c subscriptionCreation) body() (map[string]any, error) {
 		return nil, errors.New("--min-interval applies only to wakes; omit it, or use --webhook or --wake-stream")
 	case rejection != nil:
 		return nil, errors.New("--wake-on: use append, close, or append,close")
-	case c.from != "now" && c.from != "start":
+	case c.from != "" && c.from != "now" && c.from != "start":
 		return nil, errors.New("--from: use now or start")
 	case c.minInterval < 0 || c.minInterval > subs.MinIntervalMax:
 		return nil, errors.New("--min-interval: use a duration from 0 to 24h")
@@ -79,9 +81,9 @@ func (c subscriptionCreation) body() (map[string]any, error) {
 	}
 	body := map[string]any{"type": subs.PullWake.String(), "pattern": c.pattern, "streams": c.streams,
 		"wake_stream": c.wakeStream, "wake_on": wakeOn.Events(), "min_interval_ms": c.minInterval.Milliseconds(),
-		"lease_ttl_ms": c.lease.Milliseconds(), "description": c.description, "from": c.from}
+		"lease_ttl_ms": c.lease.Milliseconds(), "description": c.description, "from": cmp.Or(c.from, "now")}
 	if isFetch {
-		body["type"] = subs.FetchOnly.String()
+		body["type"], body["from"] = subs.FetchOnly.String(), cmp.Or(c.from, "start")
 	} else if c.webhook != "" {
 		body["type"], body["webhook"] = subs.Webhook.String(), map[string]string{"url": c.webhook}
 	}

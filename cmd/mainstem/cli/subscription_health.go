@@ -25,28 +25,21 @@ type subscriptionHealth struct {
 	LostAt          int64  `json:"lost_at"`
 }
 
-// scriptStatus adds pauses and failing handlers to the protocol's status, which covers only the delivery of wakes.
-// Scripts compare it with "active", also for a consumer that runs only at night.
-func (h subscriptionHealth) scriptStatus() string {
+// state adds the state of the workers to the protocol's status, which covers only the delivery of wakes.
+func (h subscriptionHealth) state() string {
 	switch {
 	case h.PausedAt != 0:
 		return "paused"
-	case h.Status == "active" && h.Failing > 0:
-		return "failing"
-	}
-	return h.Status
-}
-
-// state returns the status for a terminal.
-func (h subscriptionHealth) state() string {
-	status := h.scriptStatus()
-	switch {
-	case h.UnattendedSince != 0 && status != "failed":
+	case h.Status != "active":
+		return h.Status
+	case h.UnattendedSince != 0:
 		return "no workers"
-	case h.hasSlowCall() && status == "active":
+	case h.Failing > 0:
+		return "failing"
+	case h.hasSlowCall():
 		return "slow"
 	}
-	return status
+	return h.Status
 }
 
 // problems returns what needs an operator's attention, most urgent first.

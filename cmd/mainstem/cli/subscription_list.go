@@ -1,13 +1,11 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
-	"time"
 )
 
 // subscriptionSummary is an element of the list of subscriptions.
@@ -15,10 +13,7 @@ type subscriptionSummary struct {
 	subscriptionHealth
 	ID, Type        string
 	Pattern, Holder *string
-	Generation      uint64
-	Retries         uint32
-	NextAttemptAt   *int64 `json:"next_attempt_at"` // in milliseconds since 1970
-	Workers         int    `json:"worker_count"`
+	Workers         int `json:"worker_count"`
 }
 
 func (s *subscriptionCommands) list(ctx context.Context) error {
@@ -35,11 +30,7 @@ func (s *subscriptionCommands) list(ctx context.Context) error {
 			return fmt.Errorf("decode the response: %w", err)
 		}
 	}
-	printTable := printListForScripts
-	if isTerminal(s.out) {
-		printTable = printListForTerminal
-	}
-	if err := printTable(s.out, list); err != nil {
+	if err := printSubscriptions(s.out, list); err != nil {
 		return err
 	}
 	for _, sub := range list {
@@ -50,7 +41,7 @@ func (s *subscriptionCommands) list(ctx context.Context) error {
 	return nil
 }
 
-func printListForTerminal(out io.Writer, list []subscriptionSummary) error {
+func printSubscriptions(out io.Writer, list []subscriptionSummary) error {
 	w := newTable(out)
 	fmt.Fprintln(w, "ID\tPATTERN\tSTATUS\tBACKLOG\tWORKERS")
 	for _, sub := range list {
@@ -61,27 +52,6 @@ func printListForTerminal(out io.Writer, list []subscriptionSummary) error {
 			workers = fmt.Sprint(sub.Workers - sub.AbsentWorkers)
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", cellText(sub.ID), orDash(sub.Pattern), sub.state(), withUnit(sub.Pending, "stream"), workers)
-	}
-	return w.Flush()
-}
-
-func printListForScripts(out io.Writer, list []subscriptionSummary) error {
-	w := newTable(out)
-	fmt.Fprintln(w, "ID\tTYPE\tPATTERN\tSTATUS\tPENDING\tGENERATION\tHOLDER\tRETRIES\tNEXT ATTEMPT\tLAST ERROR")
-	for _, sub := range list {
-		next := "-"
-		if sub.NextAttemptAt != nil {
-			next = time.UnixMilli(*sub.NextAttemptAt).UTC().Format(time.RFC3339)
-		}
-		if sub.Holder == nil && sub.Workers > 0 {
-			sub.Holder = new(fmt.Sprintf("workers:%d", sub.Workers)) // Scripts split the row at spaces.
-		}
-		if sub.LastError == "" && sub.Failing > 0 {
-			sub.LastError = withUnit(sub.Failing, "failing stream") + "; see `mainstem subscription show`"
-		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%d\t%s\t%s\n",
-			cellText(sub.ID), sub.Type, orDash(sub.Pattern), sub.scriptStatus(), sub.Pending, sub.Generation,
-			orDash(sub.Holder), sub.Retries, next, cellText(cmp.Or(sub.LastError, "-")))
 	}
 	return w.Flush()
 }

@@ -21,7 +21,7 @@ const (
 // measuredLagsMax is the number of pending streams whose lag a node reports.
 const measuredLagsMax = 1000
 
-// subscriptionReport is the layout of `subscription show` for people. Each part lists its problems first, so that it can
+// subscriptionReport is the layout of `subscription show`. Each part lists its problems first, so that it can
 // be cut short.
 type subscriptionReport struct {
 	subscriptionDetails
@@ -33,8 +33,6 @@ type lagRow struct {
 	name, state, lastError string
 	index, lag             *uint64
 }
-
-const upToDate = "up to date"
 
 // newSubscriptionReport orders the streams: the stuck ones first, and then the others by their lag.
 func newSubscriptionReport(d subscriptionDetails, out io.Writer) subscriptionReport {
@@ -96,17 +94,6 @@ func (r subscriptionReport) text(streamsMax, othersMax int) string {
 	return text.String()
 }
 
-// printNotes prints what the layout for scripts lacks. It prints nothing for a healthy subscription without a backlog.
-func (r subscriptionReport) printNotes(out io.Writer) error {
-	w := newTable(out)
-	for _, problem := range r.problems() {
-		fmt.Fprintln(w, problem)
-	}
-	lagging := slices.DeleteFunc(slices.Clone(r.rows), func(row lagRow) bool { return row.lag == nil || row.state == upToDate })
-	r.printLagRows(w, lagging, reportRowsMax)
-	return w.Flush()
-}
-
 // distinctErrors returns each error once, with the first stream that has it.
 func (r subscriptionReport) distinctErrors(limit int) (lines []string) {
 	seen := map[string]bool{"": true}
@@ -128,7 +115,7 @@ func (r subscriptionReport) printFacts(w io.Writer) {
 	if r.Webhook != nil {
 		fmt.Fprintf(w, "webhook\t%s\n", cellText(r.Webhook.URL))
 	}
-	if r.WakeStream != nil && len(r.Workers) == 0 && !strings.HasPrefix(*r.WakeStream, "_wakes/") { // The libraries manage these.
+	if r.WakeStream != nil && len(r.Workers) == 0 {
 		fmt.Fprintf(w, "wake stream\t%s\n", cellText(*r.WakeStream))
 	}
 	if slices.Contains(r.WakeOn, "close") {
@@ -197,12 +184,12 @@ func (s linkedStream) state() string {
 	switch {
 	case s.Pending:
 		return "pending"
-	case s.Lag == nil: // The stream has no indexes, or the node is older than 0.7.0.
+	case s.Lag == nil: // The stream has no indexes.
 		return "at " + s.AckedOffset
 	case *s.Lag > 0:
 		return "waiting for the close"
 	}
-	return upToDate
+	return "up to date"
 }
 
 // history returns the failure counts as a prefix of the state.

@@ -77,21 +77,11 @@ func TestSubscriptionCommandsRecogniseATerminal(t *testing.T) {
 	}
 	defer terminal.Close()
 	if !isTerminal(newNodeClient(Invocation{Stdout: terminal}).out) {
-		t.Fatal("a terminal would get the layout for scripts")
+		t.Fatal("a terminal would get escaped names")
 	}
 }
 
-func TestShowKeepsItsOutputInAPipe(t *testing.T) {
-	var out, notes strings.Builder
-	s := subscriptionCommands{nodeClient: &nodeClient{out: &out}, notes: &notes}
-	if err := s.printSubscription(troubledSubscription(), false); err != nil {
-		t.Fatal(err)
-	}
-	wantText(t, out.String(), `^id type status active .* STREAM LINK ACKNOWLEDGED( orders/\d+ glob OFFSET)+ orders/4999 glob OFFSET$`)
-	wantText(t, notes.String(), `^No worker .* orders/4999 7 4999 pending .* and 4987 more streams`)
-}
-
-func TestListNamesEachStateOnATerminal(t *testing.T) {
+func TestListNamesEachState(t *testing.T) {
 	for want, health := range map[string]subscriptionHealth{
 		"active 0 streams 2":    {RunningSince: time.Now().UnixMilli()},
 		"slow 0 streams 2":      {RunningSince: 1},
@@ -101,7 +91,7 @@ func TestListNamesEachStateOnATerminal(t *testing.T) {
 	} {
 		health.Status = "active"
 		var out strings.Builder
-		if err := printListForTerminal(&out, []subscriptionSummary{{subscriptionHealth: health, ID: "mailer", Workers: 2}}); err != nil {
+		if err := printSubscriptions(&out, []subscriptionSummary{{subscriptionHealth: health, ID: "mailer", Workers: 2}}); err != nil {
 			t.Fatal(err)
 		}
 		wantText(t, out.String(), "mailer - "+want+"$")

@@ -1,11 +1,9 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"math"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -20,7 +18,6 @@ type subscriptionDetails struct {
 	Pattern, Description *string
 	WakeStream           *string  `json:"wake_stream"`
 	LeaseTTL             int64    `json:"lease_ttl_ms"`
-	CreatedAt            string   `json:"created_at"`
 	WakeOn               []string `json:"wake_on"`
 	MinInterval          int64    `json:"min_interval_ms"`
 	Webhook              *struct{ URL string }
@@ -59,9 +56,7 @@ func (s *subscriptionCommands) showCommand() *cobra.Command {
 		Long: "Show a subscription on one screen: its problems, the streams that are stuck or furthest behind, and its " +
 			"workers. POSITION is the index of the next message to handle, and LAG is the number of unhandled " +
 			"messages. A stream is stuck if its next message has failed, or its worker has reported no progress for " +
-			"five seconds. A worker is absent if it has ignored available work for a lease period.\n\n" +
-			"Without --all, files and pipes get a stable layout for scripts, with each cursor as an offset. Problems " +
-			"and lag then go to standard error.",
+			"five seconds. A worker is absent if it has ignored available work for a lease period. In scripts, use --json.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := s.path(args[0])
 			if all || !s.json {
@@ -76,83 +71,12 @@ func (s *subscriptionCommands) showCommand() *cobra.Command {
 }
 
 func (s *subscriptionCommands) printSubscription(d subscriptionDetails, all bool) (err error) {
-	report := newSubscriptionReport(d, s.out)
-	switch {
-	case all:
+	if report := newSubscriptionReport(d, s.out); all {
 		_, err = io.WriteString(s.out, report.text(math.MaxInt, math.MaxInt))
-	case isTerminal(s.out):
+	} else {
 		_, err = io.WriteString(s.out, report.screen())
-	default:
-		err = cmp.Or(s.printDetails(d), report.printNotes(s.notes))
 	}
 	return err
-}
-
-// printDetails prints the layout for scripts, whose lines and columns must stay the same.
-func (s *subscriptionCommands) printDetails(d subscriptionDetails) error {
-	w := newTable(s.out)
-	fmt.Fprintf(w, "id\t%s\ntype\t%s\nstatus\t%s\n", cellText(d.ID), d.Type, d.scriptStatus())
-	if d.Pending > 0 {
-		fmt.Fprintf(w, "backlog\t%s, %d failing\n", withUnit(d.Pending, "stream"), d.Failing)
-	}
-	if d.LastError != "" {
-		fmt.Fprintf(w, "last error\t%s\n", cellText(d.LastError))
-	}
-	if d.WakeOn != nil {
-		fmt.Fprintf(w, "wake on\t%s\n", strings.Join(d.WakeOn, ", "))
-	}
-	if d.MinInterval != 0 {
-		fmt.Fprintf(w, "min interval\t%s\n", time.Duration(d.MinInterval)*time.Millisecond)
-	}
-	if d.Description != nil {
-		fmt.Fprintf(w, "description\t%s\n", cellText(*d.Description))
-	}
-	if d.Webhook != nil {
-		fmt.Fprintf(w, "webhook\t%s\n", d.Webhook.URL)
-	}
-	if d.WakeStream != nil {
-		fmt.Fprintf(w, "wake stream\t%s\n", nameFor(s.out, *d.WakeStream))
-	}
-	fmt.Fprintf(w, "pattern\t%s\nlease\t%s\ncreated\t%s\n", orDash(d.Pattern),
-		time.Duration(d.LeaseTTL)*time.Millisecond, d.CreatedAt)
-	if err := w.Flush(); err != nil {
-		return err
-	}
-	printWorkers(w, d.Workers)
-	s.printStuck(w, d.Stuck, d.Failing)
-	fmt.Fprintln(w, "\nSTREAM\tLINK\tACKNOWLEDGED")
-	for _, l := range d.Streams {
-		fmt.Fprintf(w, "%s\t%s\t%s\n", nameFor(s.out, l.Path), l.LinkType, l.AckedOffset)
-	}
-	return w.Flush()
-}
-
-// printWorkers relies on the server's order by name, which keeps the workers of a host together.
-func printWorkers(w io.Writer, workers []subscriptionWorker) {
-	if len(workers) > 0 {
-		fmt.Fprintln(w, "\nHOST\tWORKER\tSTATE\tSTREAMS\tLAST ACTIVE")
-	}
-	for _, worker := range workers {
-		host, _, _ := strings.Cut(worker.Worker, "/")
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s ago\n", cellText(host), cellText(worker.Worker), worker.state(), worker.Streams,
-			ageOf(worker.ActiveAt))
-	}
-}
-
-func (s *subscriptionCommands) printStuck(w io.Writer, streams []stuckStream, failing uint64) {
-	if len(streams) > 0 {
-		fmt.Fprintln(w, "\nSTUCK STREAM\tMESSAGE\tFAILED ATTEMPTS\tSTATE\tLAST ERROR")
-	}
-	for _, stuck := range streams {
-		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", nameFor(s.out, stuck.Stream), numberOrDash(stuck.Index), stuck.Attempts, stuck.state(),
-			cellText(cmp.Or(stuck.Error, "-")))
-		if stuck.Attempts > 0 && failing > 0 {
-			failing--
-		}
-	}
-	if failing > 0 {
-		fmt.Fprintln(w, "and", withUnit(failing, "more failing stream"))
-	}
 }
 
 func (w subscriptionWorker) state() string {

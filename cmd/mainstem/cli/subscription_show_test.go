@@ -27,7 +27,7 @@ func TestShowPrintsWorkersAndStuckStreamsAsText(t *testing.T) {
 		}
 		var out strings.Builder
 		s := subscriptionCommands{nodeClient: &nodeClient{out: &out}}
-		if err := s.printDetails(d); err != nil {
+		if err := s.printSubscription(d, true); err != nil {
 			t.Fatal(err)
 		}
 		lines := map[string]bool{}
@@ -35,10 +35,10 @@ func TestShowPrintsWorkersAndStuckStreamsAsText(t *testing.T) {
 			lines[strings.Join(strings.Fields(line), " ")] = true
 		}
 		for _, want := range []string{
-			"status failing", "backlog 9 streams, 5 failing", `description a\u000ab`,
-			"a a/1 busy 2 9s ago", "a a/2 failing 0 9s ago", `b\u0009c b\u0009c stopping 1 9s ago`,
-			`bad 0 3 retry in 4s x\u000a\u001b[2J\u202e`, "compacted - 1 waiting for a worker -",
-			`hung 7 0 running for 9s on b\u0009c -`, "and 3 more failing streams",
+			"status failing", "backlog 9 streams", "The handler is failing on 5 streams.", `description a\u000ab`,
+			"a/1 busy 2 9s ago", "a/2 failing 0 9s ago", `b\u0009c stopping 1 9s ago`,
+			"bad 0 - 3 failures, retry in 4s", `bad: x\u000a\u001b[2J\u202e`, "compacted - - 1 failure, waiting for a worker",
+			`hung 7 - running for 9s on b\u0009c`,
 		} {
 			if !lines[want] {
 				t.Fatalf("got\n%s\nwant the line %s", &out, want)

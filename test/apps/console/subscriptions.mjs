@@ -50,7 +50,7 @@ await open("subscriptions", "Paused for")
 await click("Resume mailer")
 await page.getByRole("button", { name: "Pause mailer" }).waitFor()
 assert.equal((await work("mailer", { max_streams: 2 })).streams.length, 2)
-await mainstem("subscription", "delete", "mailer")
+await mainstem("subscription", "delete", "mailer", "--force")
 
 // A stream expires before any worker has seen it.
 await subscribe("audit", "visits/*")

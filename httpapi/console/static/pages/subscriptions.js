@@ -7,8 +7,22 @@ import {
 // Workers that fetch never claim the wake of a pull-wake subscription.
 const awaitsWake = (s) => s.can_wake && (!isGroup(s) || s.status === "failed")
 const wake = (s) => change("POST", s, "/wake").then(() => toast(`A new wake of ${s.id} starts.`))
-const remove = (s) => confirmByName("Delete", s.id, "The subscription and its positions are deleted.",
-  () => change("DELETE", s).then(() => go()))
+const presentWorkers = (s) => (s.worker_count ?? 0) - (s.absent_workers ?? 0)
+
+// A worker that restarts creates its subscription again, from the start of each stream.
+async function deleteUnlessInUse(s) {
+  const current = await api.json(pathOf(s.id))
+  if (current.workers?.some((worker) => !worker.absent)) {
+    throw new Error(`${s.id} still has workers, which would repeat all its messages after a restart. Stop them first, ` +
+      "or pause it. If they were killed, use mainstem subscription delete with --force.")
+  }
+  await change("DELETE", s)
+  go()
+}
+
+const remove = (s) => confirmByName("Delete", s.id,
+  "The subscription and its positions are deleted. A worker that starts later handles all messages again.",
+  () => deleteUnlessInUse(s))
 
 const needsAttention = (s) => !s.paused_at && problemsOf(s).some((p) => p.kind !== "lost")
 
@@ -22,7 +36,7 @@ function overview(page) {
 }
 
 function workers(s) {
-  const present = (s.worker_count ?? 0) - (s.absent_workers ?? 0)
+  const present = presentWorkers(s)
   return s.holder ? h("p", h("small", `claimed by ${s.holder}`)) : present > 0 && h("p", h("small", count(present, "worker")))
 }
 
