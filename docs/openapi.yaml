@@ -779,8 +779,12 @@ paths:
       operationId: listSubscriptions
       tags: [subscriptions]
       summary: List the subscriptions
-      description: Needs the scope `admin`.
+      description: Needs the scope `admin`, unless it has `delivering`.
       parameters:
+        - name: delivering
+          in: query
+          description: Returns only `ids` and `hidden`, for the subscriptions that would deliver this stream. Needs `create` for it.
+          schema: {type: string}
         - {$ref: '#/components/parameters/after'}
         - {$ref: '#/components/parameters/Stream-Read-Consistency'}
       responses:
@@ -920,7 +924,7 @@ paths:
       tags: [subscriptions]
       summary: Acknowledge messages, renew leases and fetch more messages
       description: >-
-        Needs the scope `subscribe` for the pattern, `read` for the wake stream, or the token of a webhook's wake in the body.
+        Needs the scope `subscribe` for the pattern, or the token of a webhook's wake in the body.
         It is safe to retry at any node. See docs/http-api.md.
       requestBody:
         required: true
@@ -953,7 +957,7 @@ paths:
       operationId: claimWake
       tags: [subscriptions]
       summary: Claim the work of a pull-wake subscription
-      description: Needs the scope `read` for the wake stream.
+      description: Needs the scope `subscribe` for the pattern.
       requestBody:
         required: true
         content:
@@ -1103,7 +1107,7 @@ paths:
       operationId: rewindSubscription
       tags: [subscriptions]
       summary: Move the cursor of a stream back, or all cursors
-      description: Needs the scope `admin`.
+      description: Needs the scope `subscribe` for its streams.
       requestBody:
         required: true
         content:
@@ -1131,7 +1135,7 @@ paths:
       operationId: skipInSubscription
       tags: [subscriptions]
       summary: Move the cursor of a stream forward
-      description: Needs the scope `admin`.
+      description: Needs the scope `subscribe` for its streams.
       requestBody:
         required: true
         content:
@@ -1184,7 +1188,7 @@ paths:
       operationId: pauseSubscription
       tags: [subscriptions]
       summary: Pause a subscription
-      description: Needs the scope `admin`.
+      description: Needs the scope `subscribe` for its streams.
       responses:
         '204':
           description: Workers get no new work.
@@ -1203,7 +1207,7 @@ paths:
       operationId: resumeSubscription
       tags: [subscriptions]
       summary: Resume a paused subscription
-      description: Needs the scope `admin`.
+      description: Needs the scope `subscribe` for its streams.
       responses:
         '204':
           description: Workers get work again.
@@ -1222,7 +1226,7 @@ paths:
       operationId: setSubscriptionLease
       tags: [subscriptions]
       summary: Change the lease period
-      description: Needs the scope `admin`.
+      description: Needs the scope `subscribe` for its streams.
       requestBody:
         required: true
         content:
@@ -2618,7 +2622,6 @@ components:
           minimum: 0
           maximum: 86400000
           description: The time between the starts of two wakes.
-        require_subscribe: {type: boolean, description: Workers need `subscribe` on the pattern. It is set only at the creation.}
     WebhookTarget:
       type: object
       required: [url]
@@ -2658,7 +2661,6 @@ components:
         failing_streams: {type: integer, format: int64}
         workers: {type: array, items: {$ref: '#/components/schemas/Worker'}}
         stuck: {type: array, items: {$ref: '#/components/schemas/StuckStream'}}
-        require_subscribe: {type: boolean, description: Workers need `subscribe` on the pattern. It is set only at the creation.}
         paused_at: {type: integer, format: int64, description: In Unix milliseconds.}
         unattended_since: {type: integer, format: int64, description: In Unix milliseconds. The backlog has had no worker since then.}
         absent_workers: {type: integer, format: int64, description: Workers that have ignored available work for a lease period.}
@@ -2715,9 +2717,10 @@ components:
         jwks_url: {type: string}
     SubscriptionPage:
       type: object
-      required: [subscriptions]
       properties:
         subscriptions: {type: array, items: {$ref: '#/components/schemas/SubscriptionEntry'}}
+        ids: {type: array, items: {type: string}, description: 'With `delivering`, if the client has the scope `subscribe` for the stream.'}
+        hidden: {type: integer, description: 'With `delivering`, the number of subscriptions that `ids` omits.'}
         next: {type: string, description: The parameter `after` of the next page. The last page has none.}
     SubscriptionEntry:
       type: object
