@@ -152,8 +152,8 @@ func TestBackupAndRestore(t *testing.T) {
 	runCommand(t, "backup", "restore", where, "--streams", "bulk/0", "--prefix", "restored/", "--into",
 		c.Nodes[0].URL()+"/v1/stream")
 	b.check(t, c.Nodes[2], "restored/", 1)
-	mustFail(t, "already exists", "backup", "restore", where, "--streams", "bulk/0", "--prefix", "restored/",
-		"--into", c.Nodes[0].URL()+"/v1/stream")
+	runCommand(t, "backup", "restore", where, "--streams", "bulk/0", "--prefix", "restored/", "--into", c.Nodes[0].URL()+"/v1/stream")
+	b.check(t, c.Nodes[2], "restored/", 1) // The repetition has added nothing.
 	l.finish()
 	l.logSummary(0)
 

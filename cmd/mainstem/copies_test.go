@@ -246,12 +246,12 @@ func TestTheAdviceForACopyWithoutItsLeaseWorks(t *testing.T) {
 	_, to := dev(t)
 	streamRequest(t, "PUT", from+"/s", "a", "Stream-Lease", "3600")
 	early, notes, _ := tool(t, from, "", "export")
-	if !strings.Contains(notes, "--on-conflict replace") {
+	if !strings.Contains(notes, "copy it again") {
 		t.Fatalf("got the advice %q", notes)
 	}
 	works(t, to, early, "", "import")
 	streamRequest(t, "POST", from+"/s", "", "Stream-Closed", "true", "Stream-Close-Reason", "lease_expired")
-	works(t, to, works(t, from, "", "", "export"), "", "import", "--on-conflict", "replace")
+	works(t, to, works(t, from, "", "", "export"), "", "import")
 	wantStreams(t, to, describeAll(t, from))
 }
 

@@ -131,7 +131,10 @@ func TestASignalDeliversWhatAPipeHasRead(t *testing.T) {
 		p.signal()
 		close(resume)
 		p.wantExit(1, fmt.Sprintf("interrupted; the first %d bytes", len(c.want)))
-		wantData(t, base, name, c.want)
+		got, notes, code := ofStreams(t, base, "", "read", name, "--lines", "-q")
+		if hasFailed := strings.Contains(c.state, "failure"); got != c.want || (code != 0) != hasFailed {
+			t.Fatalf("%s: got %q, exit %d and %s, want %q", name, got, code, notes, c.want)
+		}
 		must(t, base, "", c.state, "show", name, "--json")
 	}
 }

@@ -40,7 +40,7 @@ func TestARepeatedCopyAddsWhatIsMissing(t *testing.T) {
 				streamRequest(t, "DELETE", to+"/whole", "")
 			}
 			streamRequest(t, "PUT", to+"/whole", "all")
-			for _, want := range []string{"skipped 1", "skipped 4"} {
+			for _, want := range []string{"skipped whole, which is already complete", "skipped long, which is already complete"} {
 				works(t, to, "", want, command...)
 				if !reflect.DeepEqual(describeAll(t, to), describeAll(t, from)) {
 					t.Fatal("the copies differ from their originals")
@@ -48,7 +48,7 @@ func TestARepeatedCopyAddsWhatIsMissing(t *testing.T) {
 			}
 
 			works(t, to, "", "", "subscription", "create", "mailer", "--pattern=orders", "--url", to)
-			works(t, to, "", "skipped 4", command...) // Nothing is delivered again.
+			works(t, to, "", "skipped orders", command...) // Nothing is delivered again.
 			wantFailure(t, to, "", append(command, "--on-replay=skip"), "orders already has all data")
 		})
 	}
@@ -130,7 +130,9 @@ func TestAKeyWithoutAdminFindsTheReplaysOfItsOwnStreams(t *testing.T) {
 	wantFailure(t, to, file, as(writer, "import", "--on-replay=skip"), "some that need a token with the scope subscribe")
 	wantFailure(t, to, file, as(team, "import"), "again: payouts")
 	works(t, to, file, "imported 1 stream", as(team, "import", "--on-replay=skip")...)
-	works(t, to, "", "0 streams", as(team, "subscription", "show", "payouts")...)
+	if out := works(t, to, "", "", as(team, "subscription", "show", "payouts")...); !strings.Contains(out, "0 streams") {
+		t.Fatalf("got %s, want no backlog", out)
+	}
 }
 
 func TestAnExpiryInThePastIsRefused(t *testing.T) {
