@@ -86,9 +86,9 @@ func TestLoginTokensSeparateUsers(t *testing.T) {
 				user("PUT", subscriptionsPath+"new", pull(own+"/**", "users/ann/wake")),
 				user("POST", subscriptionsPath+"own/streams", `{"streams":["users/ann/private/chat"]}`),
 				user("GET", subscriptionsPath+"ann", ""), user("POST", subscriptionsPath+"ann/claim", `{"worker":"w"}`),
-				user("POST", subscriptionsPath+"own/skip", `{"stream":"`+own+`/chat"}`),
+				user("POST", subscriptionsPath+"ann/skip", `{"stream":"users/ann/private/chat","offset":"now"}`),
 				user("POST", subscriptionsPath+"own/webhook", `{"url":"https://h.example/"}`),
-				user("POST", subscriptionsPath+"own/rewind", `{"stream":"`+own+`/chat","offset":"-1"}`),
+				user("POST", subscriptionsPath+"ann/rewind", `{"all":true}`),
 			} {
 				if a.status != 403 {
 					t.Errorf("request %d: got %d %s", i, a.status, a.text())

@@ -5,7 +5,7 @@ import (
 
 	"mainstem/httpapi/header"
 	"mainstem/httpapi/request"
-	"mainstem/stream"
+	"mainstem/httpapi/subscriptions"
 )
 
 // extensionsOf returns the value of Stream-Extensions, which names what a server supports beyond the protocol.
@@ -25,34 +25,20 @@ func extensionsOf(cfg *Config) []string {
 	if cfg.Subscriptions != nil {
 		names = append(names, "wake-options")
 	}
+	names = append(names, "labels", "blocks")
+	if cfg.Subscriptions != nil {
+		names = append(names, "consumers")
+	}
+	names = append(names, "message-ids")
+	if _, ok := cfg.Subscriptions.(subscriptions.Groups); ok {
+		names = append(names, "fetch")
+	}
 	return []string{strings.Join(names, ", ")}
-}
-
-// currentExtensions adds the extensions that need a feature level as soon as all members support it. An older node
-// ignores Stream-Labels and Stream-Message-Id, so a client must find this out before a write.
-func (s *Server) currentExtensions() []string {
-	names := s.extensions[0]
-	if s.cluster.Supports(stream.LabelsFeatureLevel) {
-		names += ", labels"
-	}
-	if s.cluster.Supports(stream.BlocksFeatureLevel) {
-		names += ", blocks"
-	}
-	if s.cluster.Supports(stream.QueueFeatureLevel) && s.cfg.Subscriptions != nil {
-		names += ", consumers"
-	}
-	if s.cluster.Supports(stream.MessageIDsFeatureLevel) {
-		names += ", message-ids"
-	}
-	if s.cluster.Supports(stream.FetchFeatureLevel) && s.groups() != nil {
-		names += ", fetch"
-	}
-	return []string{names}
 }
 
 // preflight responds to OPTIONS.
 func (s *Server) preflight(c *request.Context) error {
-	c.Response().Header()[header.Extensions] = s.currentExtensions()
+	c.Response().Header()[header.Extensions] = s.extensions
 	c.Preflight()
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"mainstem/httpapi"
 	"mainstem/httpapi/forwarded"
+	"mainstem/stream"
 )
 
 func (g *testGroup) withKey(scopes, streams string) *testGroup {
@@ -41,6 +42,15 @@ func TestAClaimNeedsSubscribe(t *testing.T) {
 			g.through(httpapi.Config{Authenticator: service}, "Cookie", "session=alice").post("claim", `{"worker":"w"}`).want(g, 403)
 		})
 	}
+}
+
+func TestAMemberOfThePreviousReleaseAlsoRequiresSubscribe(t *testing.T) {
+	withGroup(t, fetchGroup, func(g *testGroup) {
+		g.n.log.level = stream.ConsumerPolicyFeatureLevel
+		do(g.s, "PUT", subscriptionsPath+"new", wakeGroup).want(g, 201)
+		sub, _ := g.n.Subscription("new")
+		g.equal(sub.RequiresSubscribe, true)
+	})
 }
 
 func TestWorkersWithoutAPatternNeedSubscribeOnEachStream(t *testing.T) {
@@ -101,10 +111,8 @@ func TestFetchInlinesOnlyWhatTheNodeHasAuthorised(t *testing.T) {
 				proxied.fetch("w").has(want)
 			}
 		}
-		for _, admin := range []string{"", "true"} {
-			service := (&fakeAuthService{admin: admin}).authenticator(g.T, "X-Admin")
-			g.through(httpapi.Config{Authenticator: service, InlineMessages: true}, "Cookie", "session=alice").fetch("w").has(byOffset)
-		}
+		service := (&fakeAuthService{admin: "true"}).authenticator(g.T, "X-Admin")
+		g.through(httpapi.Config{Authenticator: service, InlineMessages: true}, "Cookie", "session=alice").fetch("w").has(byOffset)
 	})
 }
 

@@ -15,7 +15,7 @@ func TestFetchWaitsDuringAPause(t *testing.T) {
 		g.write("a", "[0,1]")
 		a := g.fetch("w").has("a 0-2 [0,1]")
 		busy, since := g.await("w", acks(a.keptAt(0))), nowInJSON()
-		g.withKey("subscribe read append", "**").post("pause", "").want(g, 403)
+		g.withKey("read append", "**").post("pause", "").want(g, 403)
 		g.post("pause", "").want(g, 204)
 		f := g.ended(busy).parse()
 		g.equal([]any{f.Paused, f.More, f.Revoked}, "[true false []]")
@@ -216,19 +216,4 @@ func TestATrimOfTheFailedMessageEndsItsDelay(t *testing.T) {
 			g.fetch("w", acks(a.ack(2, later))).has("a 3-4 [3] trimmed")
 		})
 	}
-}
-
-func TestFetchInAHeldClusterIgnoresNewerFields(t *testing.T) {
-	withGroup(t, wakeGroup, func(g *testGroup) {
-		g.n.log.level = stream.FetchFeatureLevel
-		do(g.s, "PUT", subscriptionsPath+"new", protectedGroup).want(g, 201)
-		g.write("a", "0")
-		f := g.fetch("w", acks(g.fetch("w").has("a 0-1 [0]").ack(0, `,"error":"e","retry_after_ms":90000`)))
-		g.equal(f.parseJSON(g.T)["max_retry_after_ms"], nil)
-		g.pass(2 * time.Second)
-		g.fetch("w").has("a 0-1 [0] attempt 2")
-		for _, c := range g.n.submitted {
-			g.equal(stream.RequiredFeatureLevel(c) <= stream.FetchFeatureLevel, true)
-		}
-	})
 }

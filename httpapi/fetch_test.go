@@ -445,20 +445,11 @@ func TestFetchAtALaggingNode(t *testing.T) {
 	}
 }
 
-func TestFetchIsAnnouncedFromItsFeatureLevelOn(t *testing.T) {
-	for _, level := range []byte{stream.QueueFeatureLevel, stream.FetchFeatureLevel} {
-		g := (&testGroup{T: t, n: newNode(t)}).through(httpapi.Config{})
-		g.n.log.level = level
-		announced := do(g.s, "OPTIONS", base+"a", "").header.Get("Stream-Extensions")
-		g.equal(strings.Contains(announced, "fetch"), level == stream.FetchFeatureLevel)
-		do(g.s, "PUT", groupPath, wakeGroup).want(t, 201)
+func TestASkipDropsTheAppendOfAClaimedWake(t *testing.T) {
+	withGroup(t, wakeGroup, func(g *testGroup) {
 		g.write("a", "[0,1]", "2")
-		g.post("skip", `{"stream":"a"}`).wantRejection(t, 409, "INVALID_OFFSET")
-		g.post("claim", `{"worker":"w"}`).want(t, 200)
-		g.equal(g.post("skip", `{"stream":"a"}`).parseJSON(t)["skipped"], 2)
-		g.post("rewind", `{"all":true}`).want(t, 204)
-		for _, c := range g.n.submitted {
-			g.equal(stream.RequiredFeatureLevel(c) < stream.FetchFeatureLevel, true)
-		}
-	}
+		g.post("skip", `{"stream":"a"}`).wantRejection(g.T, 409, "INVALID_OFFSET")
+		g.post("claim", `{"worker":"w"}`).want(g, 200)
+		g.equal(g.post("skip", `{"stream":"a"}`).parseJSON(g.T)["skipped"], 2)
+	})
 }

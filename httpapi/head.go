@@ -12,7 +12,7 @@ import (
 // head responds to HEAD of a stream (§5.5). It does not renew the TTL.
 func (s *Server) head(c *request.Context) error {
 	ctx, h := c.Ctx(), c.Response().Header()
-	h[header.Extensions] = s.currentExtensions()
+	h[header.Extensions] = s.extensions
 	name, condition, err := s.streamAndCondition(c)
 	if err != nil {
 		return err
@@ -31,10 +31,9 @@ func (s *Server) head(c *request.Context) error {
 	h[header.ContentType] = []string{string(info.ContentType)}
 	h[header.NextOffset] = []string{info.Tail.String()}
 	header.SetIndex(h, header.NextIndex, info.TailIndex)
-	switch {
-	case s.cluster.Supports(stream.AliasConditionFeatureLevel):
+	if s.cluster.Supports(stream.AliasConditionFeatureLevel) {
 		header.SetIncarnation(h, info.NewestIncarnation())
-	case s.cluster.Supports(stream.ConditionsFeatureLevel): // An older node would ignore the header in a request.
+	} else {
 		header.SetIncarnation(h, info.Incarnation)
 	}
 	h[header.ETag] = []string{tag}

@@ -90,9 +90,6 @@ func (a *API) fetchCommand(c *request.Context, sub *subs.Subscription, q *fetchR
 		if err != nil {
 			return cmd, err
 		}
-		if parsed.RetryAfter != 0 && !a.hasPolicy() {
-			parsed.RetryAfter = 0
-		}
 		if mentioned[ack.Lease] {
 			return cmd, invalidRequest("two acks have the same lease; send one for each lease")
 		}

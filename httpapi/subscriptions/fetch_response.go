@@ -130,12 +130,8 @@ func (f *fetch) encode(q *fetchRequest) ([]byte, error) {
 }
 
 func (f *fetch) summary(q *fetchRequest) fetchBody {
-	b := fetchBody{Revoked: append([]uint64{}, f.out.Revoked...), Rewound: f.rewound(q), Paused: f.out.IsPaused,
-		More: f.out.Pending, LeaseTTL: f.leaseTTL().Milliseconds(), Waited: f.waited.Milliseconds()}
-	if f.hasPolicy() {
-		b.RetryAfterMax = subs.RetryAfterMax.Milliseconds()
-	}
-	return b
+	return fetchBody{Revoked: append([]uint64{}, f.out.Revoked...), Rewound: f.rewound(q), Paused: f.out.IsPaused,
+		More: f.out.Pending, LeaseTTL: f.leaseTTL().Milliseconds(), Waited: f.waited.Milliseconds(), RetryAfterMax: subs.RetryAfterMax.Milliseconds()}
 }
 
 // rewound returns the revoked leases whose running message will be delivered again.

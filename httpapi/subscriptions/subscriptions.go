@@ -166,9 +166,6 @@ func (a *API) Serve(c *request.Context) error {
 	return errNoRoute
 }
 
-// hasPolicy reports whether all members support stream.ConsumerPolicyFeatureLevel.
-func (a *API) hasPolicy() bool { return a.Cluster.Supports(stream.ConsumerPolicyFeatureLevel) }
-
 // links is Database.Links for a few requests at a time, because one result can have 10 MB.
 func (a *API) links(c *request.Context, number uint64, limit int) ([]subs.LinkInfo, error) {
 	return admit.Do(c.Ctx(), &c.Permit, admit.Scan, func() ([]subs.LinkInfo, error) { return a.Subscriptions.Links(number, limit) })
