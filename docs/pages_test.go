@@ -59,8 +59,8 @@ func TestLinksBetweenPagesCanBeFollowed(t *testing.T) {
 }
 
 func TestASectionEndsAtTheNextOneOfItsLevel(t *testing.T) {
-	got, err := Find("command-line#mainstem-backup")
-	if err != nil || !strings.Contains(got, "\n### mainstem backup restore\n") || strings.Contains(got, "\n## ") {
+	got, err := Find("configuration#storage")
+	if err != nil || !strings.Contains(got, "\n### `storage.data_dir`\n") || strings.Contains(got, "\n## ") {
 		t.Fatalf("got %q, %v", got, err)
 	}
 	want := []string{"a---b", "a---b-1"}
@@ -75,7 +75,7 @@ func TestErrorsNameWhatExists(t *testing.T) {
 		"../go.mod":             "`mainstem docs` lists",
 		"ARCHITECTURE.md":       "no page",
 		"../examples/README.md": "no page",
-		"command-line#nothing":  "mainstem-serve",
+		"command-line#nothing":  "run-a-node",
 	} {
 		if _, err := Find(target); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", target, err, want)

@@ -27,7 +27,7 @@ func docsCommand() *cobra.Command {
 			"If no page has the name, the command searches the headings and the text, and lists the sections that have all words.\n\n" +
 			"`mainstem docs man DIRECTORY` writes the man pages.",
 		Example: "  mainstem docs\n  mainstem docs tutorial\n  mainstem docs docs/runbooks/NoLeader.md\n" +
-			"  mainstem docs 'command-line#mainstem-doctor'\n  mainstem docs pagination\n  mainstem docs --site public",
+			"  mainstem docs 'tls#between-nodes'\n  mainstem docs pagination\n  mainstem docs --site public",
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			return docs.Pages(), cobra.ShellCompDirectiveNoFileComp
 		},

@@ -23,16 +23,11 @@ func TestCommandReferenceIsUpToDate(t *testing.T) {
 	}
 }
 
-func TestTheCommandReferenceDescribesSharedFlagsOnce(t *testing.T) {
+func TestTheCommandReferenceListsNestedCommands(t *testing.T) {
 	page, _, _ := runWith(t, nil, "docs", "command-line")
-	if got := strings.Count(page, "      --warmup "); got != 1 {
-		t.Errorf("got %d descriptions of --warmup, want 1", got)
-	}
-	_, section, _ := strings.Cut(page, "\n### mainstem bench batch\n")
-	section, _, _ = strings.Cut(section, "\n#")
-	for _, want := range []string{"in one append (default 100)", "(#mainstem-bench-answers)", "`--warmup`"} {
-		if !strings.Contains(section, want) {
-			t.Errorf("got %q, want %q", section, want)
+	for _, want := range []string{"\n## Run a node\n", "\n| `mainstem serve` | ", "\n| `mainstem bench batch` | "} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the page lacks %q", want)
 		}
 	}
 }

@@ -22,7 +22,7 @@ func TestTheReferenceHasEachKind(t *testing.T) {
 	}
 	intro, _, _ := strings.Cut(string(page), generatedFrom)
 	var want strings.Builder
-	want.WriteString(intro + generatedFrom)
+	want.WriteString(intro + generatedFrom + "\n| kind | meaning | usual severity | runbook |\n|---|---|---|---|\n")
 	for _, k := range Kinds() {
 		want.WriteString(describe(k))
 	}
@@ -36,15 +36,8 @@ func TestTheReferenceHasEachKind(t *testing.T) {
 	}
 }
 
+// describe returns the row of a kind. The status and doctor print its risk and its remedy.
 func describe(k *Kind) string {
-	text := fmt.Sprintf("\n### %s\n\n%s.\n\n- Risk: %s.\n- Remedy: %s. See [%s](runbooks/%[5]s.md).\n",
-		k.Name, strings.ToUpper(k.Summary[:1])+k.Summary[1:], k.Risk, k.Fix, k.Runbook)
-	if k.After > 0 && !k.IsOfMembers {
-		text += fmt.Sprintf("- It starts after %.0f seconds.\n", k.After.Seconds())
-	}
-	text += fmt.Sprintf("- It ends %s.\n- Usual severity: %s. Check of doctor: %s.", k.Ends, k.Severity, k.Check)
-	if k.Severity.IsProblem() || k.HasOwnAlert {
-		text += " Alert: " + k.Alert() + "."
-	}
-	return text + "\n"
+	return fmt.Sprintf("| `%s` | %s. It ends %s. | %s | [%s](runbooks/%[5]s.md) |\n",
+		k.Name, strings.ToUpper(k.Summary[:1])+k.Summary[1:], k.Ends, k.Severity, k.Runbook)
 }

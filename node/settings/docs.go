@@ -13,16 +13,25 @@ func Document() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, documentHead, documentCommonSettings(), documentProfiles())
 	section, examples := "", shownExamples{}
+	var tuning []setting
 	for _, s := range ownSettings(new(Config)) {
+		if slices.Contains(tuningSettings, s.key) {
+			tuning = append(tuning, s)
+			continue
+		}
 		if name, _, _ := strings.Cut(s.key, "."); name != section {
 			section = name
 			fmt.Fprintf(&b, "\n## %s\n", section)
 		}
 		s.document(&b, examples)
 	}
-	b.WriteString("\n## Names from durable-streams-server\n")
+	b.WriteString(tuningHead)
+	for _, s := range tuning {
+		fmt.Fprintf(&b, "| `%s` | %s | %s %s |\n", s.key, s.tableDefault(), s.usage, s.documentNames())
+	}
+	b.WriteString(otherNamesHead)
 	for _, s := range otherNames() {
-		s.document(&b, examples)
+		fmt.Fprintf(&b, "| `%s` | %s %s |\n", s.key, s.usage, s.documentNames())
 	}
 	return b.String()
 }
@@ -49,20 +58,13 @@ func DocumentLimit(key string) (text string, ok bool) {
 	return code(all[i].def), true
 }
 
-// document writes the section of the setting. test/promises/record_test.go reads its heading and its variable.
+// document writes the section of the setting.
 func (s setting) document(b *strings.Builder, examples shownExamples) {
 	fmt.Fprintf(b, "\n### `%s`\n\nType: %s. Default: %s.", s.key, s.value.documentType(), s.documentDefault())
 	if s.command != "" {
 		fmt.Fprintf(b, " Only for `mainstem %s`.", s.command)
 	}
-	if slices.Contains(tuningSettings, s.key) {
-		b.WriteString(" " + tuningMark)
-	}
-	b.WriteString("\n\n")
-	if s.flag != "" {
-		fmt.Fprintf(b, "Flag: `--%s`. ", s.flag)
-	}
-	fmt.Fprintf(b, "Variable: `%s`.\n\n%s\n", s.env(), s.usage)
+	fmt.Fprintf(b, "\n\n%s\n\n%s\n", s.documentNames(), s.usage)
 	if example := examples.next(s); example != "" {
 		b.WriteString("\n" + example)
 	}
@@ -73,6 +75,21 @@ func (s setting) document(b *strings.Builder, examples shownExamples) {
 		}
 		fmt.Fprintf(b, "\n#### `%s[].%s`\n\nType: %s. %s.\n\n%s\n", s.key, c.name, c.value.documentType(), def, c.usage)
 	}
+}
+
+// documentNames returns the flag and the variable of the setting.
+func (s setting) documentNames() string {
+	if s.flag == "" {
+		return fmt.Sprintf("Variable: `%s`.", s.env())
+	}
+	return fmt.Sprintf("Flag: `--%s`. Variable: `%s`.", s.flag, s.env())
+}
+
+func (s setting) tableDefault() string {
+	if s.def == "" {
+		return "derived"
+	}
+	return s.documentDefault()
 }
 
 func (v value) documentType() string {
@@ -95,7 +112,24 @@ func (s setting) documentDefault() string {
 	return "not set"
 }
 
-const tuningMark = "**For tuning.**"
+const tuningHead = `
+## Tuning
+
+These settings trade throughput, latency and memory against each other. Keep their defaults unless a measurement, a guide or a
+runbook gives you a reason to change them.
+
+| setting | default | meaning |
+|---|---|---|
+`
+
+const otherNamesHead = `
+## Names from durable-streams-server
+
+Mainstem accepts these settings, so that the files and variables of that server work unchanged.
+
+| setting | meaning |
+|---|---|
+`
 
 const documentHead = `# Configuration
 
@@ -104,8 +138,7 @@ const documentHead = `# Configuration
 A node has many settings, but most installations change only the following ones. Each task links to its guide.
 
 %s
-Some other settings have the mark ` + tuningMark + ` They trade speed, memory and waiting times against each other. Keep their
-defaults unless a measurement, a guide or a runbook gives you a reason to change them.
+The settings for [tuning](#tuning) are in one table at the end.
 
 ## Files, variables and flags
 

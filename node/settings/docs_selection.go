@@ -25,7 +25,7 @@ var commonSettings = []struct {
 	{"Send webhooks to your own network", "guides/webhooks.md#private-hosts-and-networks", []string{"webhooks.allow"}},
 }
 
-// tuningSettings are the settings that docs/configuration.md marks for tuning. They trade speed, memory and waiting
+// tuningSettings are the settings that docs/configuration.md lists in one table. They trade speed, memory and waiting
 // times against each other, and enable no feature.
 var tuningSettings = []string{
 	"server.drain_spread", "server.read_header_timeout", "server.read_body_timeout", "server.idle_timeout",

@@ -16,17 +16,12 @@ func TestThePageSelectsEachSettingAtMostOnce(t *testing.T) {
 	if len(common) > 30 {
 		t.Errorf("got %d common settings; keep those that most installations set", len(common))
 	}
-	seen := map[string]bool{}
 	for _, key := range slices.Concat(common, tuningSettings) {
-		_, section, exists := strings.Cut(page, "\n### "+code(key)+"\n\n")
-		if !exists || seen[key] {
-			t.Errorf("%s is no setting, or is listed twice", key)
-		}
-		seen[key] = true
-		facts, _, _ := strings.Cut(section, "\n")
 		isCommon := slices.Contains(common, key)
-		if listed, marked := strings.Contains(head, linkTo(key)), strings.Contains(facts, tuningMark); listed != isCommon || marked == isCommon {
-			t.Errorf("%s: got listed %v and marked %v, want %v and %v", key, listed, marked, isCommon, !isCommon)
+		hasSection := strings.Contains(page, "\n### "+code(key)+"\n") && strings.Contains(head, linkTo(key))
+		hasRow := strings.Contains(page, "\n| "+code(key)+" | ")
+		if hasSection != isCommon || hasRow == isCommon {
+			t.Errorf("%s: got a section %v and a row %v, want %v and %v", key, hasSection, hasRow, isCommon, !isCommon)
 		}
 	}
 }

@@ -112,9 +112,6 @@ ca_path = "/etc/mainstem/nodes-ca.pem"
 	certificateLines = `cert_path = "/etc/mainstem/server.pem"
 key_path = "/etc/mainstem/server.key"
 `
-	olderTLSExample = `
-[tls]
-` + certificateLines
 	tlsExample = `
 [transport]
 mode = "tls"

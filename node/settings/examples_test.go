@@ -1,15 +1,19 @@
 package settings
 
 import (
-	"cmp"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
 
 var secretExampleForm = regexp.MustCompile("^```sh\nexport (\\w+)=\"\\$\\(cat [\\w/]+\\)\"\n```\n$")
+
+func settingsWithSections() []setting {
+	return slices.DeleteFunc(ownSettings(new(Config)), func(s setting) bool { return slices.Contains(tuningSettings, s.key) })
+}
 
 // TestEachExampleIsAValidConfiguration loads each example alone. Load opens none of the files and addresses in it.
 func TestEachExampleIsAValidConfiguration(t *testing.T) {
@@ -18,7 +22,7 @@ func TestEachExampleIsAValidConfiguration(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, s := range table(new(Config)) {
+	for _, s := range settingsWithSections() {
 		t.Run(s.key, func(t *testing.T) {
 			example := s.documentExample()
 			if example == "" && s.def != "" {
@@ -43,7 +47,7 @@ func TestEachExampleIsAValidConfiguration(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%v\n%s", err, example)
 			}
-			key := cmp.Or(s.aliasOf, s.key)
+			key := s.key
 			if !strings.Contains(l.sources[key], source) || l.texts[key] == "" {
 				t.Fatalf("the example does not set %s; add one to its row\n%s", key, example)
 			}
@@ -55,7 +59,7 @@ func TestEachExampleIsAValidConfiguration(t *testing.T) {
 					t.Errorf("the example lacks the key %s", c.name)
 				}
 			}
-			if len(l.Notes) > 0 && !s.deprecated {
+			if len(l.Notes) > 0 {
 				t.Errorf("the example causes the warnings %q", l.Notes)
 			}
 		})
@@ -64,7 +68,7 @@ func TestEachExampleIsAValidConfiguration(t *testing.T) {
 
 func TestThePageShowsEachExampleOnce(t *testing.T) {
 	page := Document()
-	for _, s := range table(new(Config)) {
+	for _, s := range settingsWithSections() {
 		if example := s.documentExample(); example != "" && strings.Count(page, example) != 1 {
 			t.Errorf("%s: got its example %d times, want once", s.key, strings.Count(page, example))
 		}

@@ -64,12 +64,12 @@ func storageSettings(c *Config) []setting {
 				"live reads, and one fifth for catch-up reads. For each 2,560 bytes, the node also caches the state of one " +
 				"active stream. These are limits: the node takes only what its load needs. In a container or on a machine " +
 				"with less than 1GiB, the default is 5/16 of its memory."},
-		{key: "storage.cache_bytes", flag: "cache-bytes", example: "256MiB",
+		{key: "storage.cache_bytes", flag: "cache-bytes",
 			value: size(&c.Database.CacheBytes, 1<<20, 1<<40),
 			usage: "Memory for blocks that the node has read from disk. Default: one fifth of " +
 				"storage.memory_bytes, three tenths up to 64MiB, or two fifths with tier.url, and at least twice " +
 				"storage.mem_table_bytes. New writes also count for this limit."},
-		{key: "storage.mem_table_bytes", flag: "mem-table-bytes", example: "64MiB",
+		{key: "storage.mem_table_bytes", flag: "mem-table-bytes",
 			value: size(&c.Database.MemTableBytes, 1<<20, memTableBytesMax),
 			usage: "Size of a table in memory that collects new writes before the node stores them in a table on disk. " +
 				"There can be four of them. Default: one tenth of storage.memory_bytes."},
@@ -198,7 +198,7 @@ func clusterSettings(c *Config) []setting {
 
 func raftSettings(c *Config) []setting {
 	return []setting{
-		{key: "raft.segment_bytes", flag: "raft-segment-bytes", example: "16MiB",
+		{key: "raft.segment_bytes", flag: "raft-segment-bytes",
 			value: size(&c.RaftLog.SegmentBytes, 1<<20, 1<<30),
 			usage: "Size of a file of the Raft log. Default: 64MiB, or 1/64 of a disk below 4GiB, but at least " +
 				"4MiB."},
@@ -236,10 +236,10 @@ func raftSettings(c *Config) []setting {
 			value: size(&c.Cluster.SnapshotBytes, 1<<20, 1<<40),
 			usage: "Size of the log entries since the last snapshot that makes the next snapshot due, whatever their " +
 				"number is."},
-		{key: "raft.trailing_logs", flag: "raft-trailing-logs", example: "100000",
+		{key: "raft.trailing_logs", flag: "raft-trailing-logs",
 			value: count(&c.Cluster.TrailingLogs, 1, 1<<30),
 			usage: "Number of log entries that remain after a snapshot. Default: all that a member lacks, and 10240 more."},
-		{key: "raft.trailing_bytes", flag: "raft-trailing-bytes", example: "2GiB",
+		{key: "raft.trailing_bytes", flag: "raft-trailing-bytes",
 			value: size(&c.Cluster.TrailingBytes, 1<<20, 1<<40),
 			usage: "Maximum size of the log entries that remain after a snapshot. The last entry always remains. " +
 				"A member that has missed more needs a copy of the whole database. Default: 512MiB, and for a member that is behind, " +

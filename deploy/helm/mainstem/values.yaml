@@ -95,7 +95,7 @@ tls:
     # @schema {"minLength": 1}
     caKey: ca.crt
   peer:
-    # -- TLS between nodes (cluster.tls.mode). To change a running cluster from off to required, first upgrade to permissive.
+    # -- Whether nodes verify each other's certificates (cluster.tls.mode). The join token encrypts their connections in every mode. To change a running cluster from off to required, first upgrade to permissive.
     # @schema {"enum": ["off", "permissive", "required"]}
     mode: "off"
     # -- Secret of type kubernetes.io/tls with tls.crt and tls.key. The certificate needs the name `*.RELEASE-peers.NAMESPACE.svc.DOMAIN`, with read replicas also `*.RELEASE-read-peers.NAMESPACE.svc.DOMAIN`, and both server and client authentication. Nodes read a changed certificate without a restart.
