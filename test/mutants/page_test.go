@@ -39,7 +39,7 @@ func TestPagesListExistingTests(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, testsMin := range map[string]int{
-		"docs/reliability.md": 20, "docs/design/testing.md": 20, "test/sim/main_test.go": 1,
+		"docs/design/testing.md": 40, "test/sim/main_test.go": 1,
 	} {
 		page, err := os.ReadFile(filepath.Join(top, name))
 		if err != nil {
