@@ -16,8 +16,9 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).with_name("public")))
 
 import redis
-from jobs import reserve
+from jobs import work
 
+from mainstem import parts
 from mainstem.blocking import Chats, Mainstem
 
 from cluster import Cluster, free_address
@@ -45,19 +46,17 @@ def measure(write: Callable[[str, Iterator[str]], object], count: Callable[[str]
 
 
 def compare(client: Mainstem, rival: redis.Redis) -> bool:
-    chats, streams = Chats(client), {}
+    chats = Chats(client)
 
     def write(name: str, tokens: Iterator[str]) -> None:
-        id = reserve(chats, name)
-        write(chats, name, id, tokens)
-        streams[name] = f"{name}/answers/{id}"
+        work(chats, name, "q", lambda _: tokens)
 
     def add(name: str, tokens: Iterator[str]) -> None:
         for token in tokens:
             rival.xadd(name, {"text": token})
 
     def count(name: str) -> int:
-        return sum(isinstance(message, str) for message in client.messages(streams[name]))
+        return parts.text_of(chats.history(name).messages[-1]).count("token")
 
     rounds = [(measure(write, count), measure(add, rival.xlen)) for _ in range(ROUNDS)]
     own, other = map(statistics.median, zip(*rounds, strict=True))

@@ -1,4 +1,4 @@
-"""Servers of a release and of today continue each other's runs, because each deploy has both."""
+"""Servers of the previous release and of today continue each other's runs, because each deploy has both."""
 
 import asyncio
 import os
@@ -18,7 +18,7 @@ from pydantic_ai.models.openai import OpenAIChatModel
 from pydantic_ai.providers.openai import OpenAIProvider
 from test_queue import closed_leases
 from test_run_faults import overloaded
-from test_runs import NEVER, Site, site
+from test_runs import Site, site
 from workers import eventually
 
 from mainstem import Chats, ModelRun, Runs, parts
@@ -29,7 +29,7 @@ from support import send_to_node
 
 __all__ = ["site", "stage"]
 
-RELEASE = "82e47314"
+RELEASE = "a487b57d"
 # It continues the run for one step, and then prints the roles of the history that it reads.
 OLD_SERVER = """
 import asyncio, sys
@@ -40,7 +40,7 @@ from mainstem import Chats, Mainstem, Runs
 from mainstem.frameworks import pydantic_ai
 
 async def main(url, key, provider, name):
-    assert not hasattr(pydantic_ai, "has_secret"), "this is today's package"
+    assert hasattr(Chats, "reserve"), "this is today's package"
     leaving = asyncio.get_running_loop().create_future()
     async def search(key: str) -> ToolReturn:
         leaving.set_result(asyncio.create_task(runs.hand_over(grace_seconds=3600)))
@@ -60,23 +60,14 @@ asyncio.run(main(*sys.argv[1:]))
 
 @pytest.fixture
 def old_source(tmp_path: Path) -> Path:
-    return source_of(RELEASE, tmp_path)
-
-
-def source_of(commit: str, tmp_path: Path) -> Path:
-    archive = subprocess.run(["git", "archive", commit, "sdk/python/src"], cwd=ROOT, capture_output=True, check=False)
+    archive = subprocess.run(["git", "archive", RELEASE, "sdk/python/src"], cwd=ROOT, capture_output=True, check=False)
     if archive.returncode:
-        pytest.skip(f"Git lacks the commit {commit}")
+        pytest.skip(f"Git lacks the commit {RELEASE}")
     subprocess.run(["tar", "-x"], cwd=tmp_path, input=archive.stdout, check=True)
     return tmp_path / "sdk/python/src"
 
 
-# Version 0.3.0 stores no own messages.
-@pytest.mark.parametrize(
-    ("commit", "kept"), [(RELEASE, ["0_0_0", "1_0_0", "1_2_0"]), ("224a57c2", ["0_0_0", "1_0_0", "1_1_0", "1_2_0"])]
-)
-async def test_run_goes_to_a_release_and_back(stage: Stage, tmp_path: Path, commit: str, kept: list[str]) -> None:
-    old_source = source_of(commit, tmp_path)
+async def test_run_goes_to_a_release_and_back(stage: Stage, old_source: Path) -> None:
     step = Step(calls=("search",))
     stage.provider.script = [[step, Step(says="Done.")], [step, step, step, Step(says="Done.")], []]
     name, url, chats = f"tests/{uuid.uuid4().hex}", f"{stage.provider.url}/v1", Chats(stage.client, lease_seconds=3600)
@@ -117,10 +108,10 @@ async def test_run_goes_to_a_release_and_back(stage: Stage, tmp_path: Path, comm
     assert (results, stage.provider.refusals) == (["new 0_0_0", "new 1_0_0", "old 1_1_0", "new 1_2_0"], [])
     shown = [[one for one in prompt if "hidden" not in str(one["content"])] for prompt in prompts]
     assert [*map(len, shown)] == [1, 3, 5, 7, 9, 11, 13]
-    assert re.findall(r"hidden (\w+)", str(prompts[-1])) == kept
+    assert re.findall(r"hidden (\w+)", str(prompts[-1])) == ["0_0_0", "1_0_0", "1_1_0", "1_2_0"]
 
 
-# It answers with the results that its model gets, until the folder has only a reservation.
+# It answers with the results that its model gets, until the folder is empty.
 OLD_WORKER = """
 import asyncio, sys
 from mainstem import Chats, Mainstem, Runs
@@ -130,18 +121,18 @@ async def model(run):
     yield f"attempt {run.attempt} after {results}"
 
 async def main(url, key, folder):
-    assert not hasattr(Runs, "take"), "this is today's package"
+    assert hasattr(Chats, "reserve"), "this is today's package"
     async with Mainstem(url, token=key) as client:
         async with Runs(Chats(client, lease_seconds=3600), model, folder=folder, deadline_seconds=7200):
             async for state in client.follow(folder):
-                if all(stream.name.endswith(".new") for stream in state.streams):
+                if not state.streams:
                     break
 
 asyncio.run(main(*sys.argv[1:]))
 """
 
 
-async def test_previous_release_takes_pauses_and_continuations_but_no_reservation(
+async def test_previous_release_takes_pauses_continuations_and_reservations(
     site: Site, cluster: Cluster, old_source: Path
 ) -> None:
     async def model(run: ModelRun) -> AsyncIterator[Any]:
@@ -155,7 +146,7 @@ async def test_previous_release_takes_pauses_and_continuations_but_no_reservatio
         assert (len(history.messages), history.outcomes) == (2, {})
         return parts.text_of(history.messages[-1])
 
-    pausing, failing, web = site.server(model, model_retry_seconds=NEVER), site.server(model), site.server(max_runs=0)
+    pausing, failing, web = site.server(model), site.server(model, model_retry_seconds=0), site.server(max_runs=0)
     for chat, runs in ("reserved", web), ("paused", pausing), ("c", failing):
         await site.servers[runs].answer(site.prefix + chat, "q", runs)
         await runs.idle()
@@ -166,11 +157,9 @@ async def test_previous_release_takes_pauses_and_continuations_but_no_reservatio
         *(sys.executable, "-c", OLD_WORKER, cluster.urls[0], cluster.api_key, site.folder),
         env={**os.environ, "PYTHONPATH": str(old_source)},
     )
-    assert (await old.wait(), len(await site.leases())) == (0, 1)
+    assert (await old.wait(), len(await site.leases())) == (0, 0)
     assert [await last_text("paused"), await last_text("c")] == ["attempt 2 after ['paid']"] * 2
-    await site.server().start()
-    await site.settled()
-    assert ([run.attempt for run in site.agent.runs], (await last_text("reserved"))[-3:]) == ([1], "end")
+    assert await last_text("reserved") == "attempt 1 after []"
 
 
 # It answers until the tool with a key begins. The process then dies, unless the script has ended before.

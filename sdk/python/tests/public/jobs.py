@@ -25,11 +25,19 @@ async def reserve(chats: Chats, name: str, question: object, **options: Any) -> 
 async def write(chats: Chats, name: str, id: str, model: Any) -> str | None:
     """Makes one attempt, and returns the outcome that the history has for the last answer."""
     folder, queue = _JOBS[id]
-    await Runs(chats, model, folder=folder, job=queue.append, deadline_seconds=7200, model_retry_seconds=0).take(
-        queue[-1]
-    )
+    runs = Runs(chats, model, folder=folder, job=queue.append, deadline_seconds=7200, model_retry_seconds=0)
+    await runs.take(queue[-1])
     history = await chats.history(name)
     return history.outcomes.get(history.messages[-1]["id"], "finished") if not history.answer_id else None
+
+
+async def outlast(chats: Chats, name: str, id: str, model: Any) -> list[int]:
+    """Makes attempts until the answer has finished, and returns the number of attempts of each answer with several."""
+    async with Runs(chats, model, folder=_JOBS[id][0], deadline_seconds=7200):
+        while (history := await chats.history(name)).answer_id:  # noqa: ASYNC110
+            await asyncio.sleep(0.05)
+    assert history.outcomes == {}
+    return list(history.attempts.values())
 
 
 def queued(chats: Chats, model: Any, tasks: list[asyncio.Task[None]]) -> Runs:

@@ -11,6 +11,7 @@ from mainstem import (
     ConflictError,
     Folder,
     InvalidRequestError,
+    Mainstem,
     NotFoundError,
     UnavailableError,
     WriterFailedError,

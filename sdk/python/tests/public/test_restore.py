@@ -53,9 +53,9 @@ async def test_a_job_that_was_reserved_in_the_backup_is_lost(
     assert await write(old, name, id, model) == "finished"
 
     await backup("restore", tmp_path / "backups", "--data-dir", tmp_path / "new", "--node-id", "a")
-    new = Chats(connect(start("new"), token=None), deadline_seconds=3600)
+    new = Chats(connect(start("new"), token=None))
     assert (await write(new, name, id, model), calls) == ("lost", 1)
-    assert await write(new, name, await reserve(new, name, "q2"), values_of("a")) == "complete"
+    assert await write(new, name, await reserve(new, name, "q2"), lambda _: values_of("a")) == "finished"
     history = await new.history(name)
     assert [part["text"] for one in history.messages for part in one["parts"]] == ["q1", "q2", "a"]
     assert list(history.outcomes.values()) == ["lost"]

@@ -30,7 +30,7 @@ DATABASE = {"HOST": DIRECTORY, "PORT": 5432, "NAME": "postgres", "USER": "postgr
 settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", **DATABASE}})
 django.setup()
 CLIENT = {"url": os.environ["DS_URL"].split(","), "token": os.environ["DS_TOKEN"], "retry_seconds": 90}
-CHATS = {"lease_seconds": 3600, "deadline_seconds": 3600}
+CHATS = {"lease_seconds": 3600}
 chats = blocking.Chats(blocking.Mainstem(**CLIENT), **CHATS)
 waiters = ThreadPoolExecutor(20)
 restart = threading.Barrier(20, lambda: postgres.control(DIRECTORY, "restart"), timeout=120)

@@ -5,14 +5,14 @@ import { createAnthropic } from "@ai-sdk/anthropic"
 import { createOpenAI } from "@ai-sdk/openai"
 import { AbstractChat, convertToModelMessages, DefaultChatTransport, streamText } from "ai"
 import { MockLanguageModelV3 } from "ai/test"
-import { ChatList, createChats, createRuns, Mainstem, SharedChat, SharedChatTransport } from "../../../../js/src/adapters/ai-sdk.ts"
+import { ChatList, createChats, createRuns, Mainstem, SharedChat } from "../../../../js/src/adapters/ai-sdk.ts"
 import { readableMessage } from "../../../../js/src/chats/format/input/readable.ts"
 
 const connection = { url: process.env.DS_URL.split(","), token: process.env.DS_TOKEN }
 const mainstem = new Mainstem(connection)
 const work = []
 const chatsIn = (prefix, options) =>
-  createChats(mainstem, { prefix, history: true, leaseSeconds: 3600, waitUntil: (done) => work.push(done), ...options })
+  createChats(mainstem, { prefix, leaseSeconds: 3600, waitUntil: (done) => work.push(done), ...options })
 const streamOf = (events, signal) =>
   new ReadableStream({
     start(controller) {
@@ -34,7 +34,7 @@ function openPage(name, messages, transport) {
   }
   const calls = []
   const page = new (class extends AbstractChat {})({ id: "c", state, transport, onToolCall: (call) => calls.push(call) })
-  pages.set(name, Object.assign(page, { calls, shared: transport }))
+  pages.set(name, Object.assign(page, { calls }))
   return page
 }
 
@@ -60,7 +60,7 @@ const functions = {
   async answerLate(prefix, request, events) {
     const gate = new Promise((resolve) => (functions.release = resolve))
     const late = new Mainstem({ ...connection, fetch: (url, init) => gate.then(() => fetch(url, init)) })
-    const chats = createChats(late, { prefix, history: true, waitUntil: (done) => work.push(done) })
+    const chats = createChats(late, { prefix, waitUntil: (done) => work.push(done) })
     await chats.answer({ ...request, id: "c" }, () => streamOf(events))
   },
   idle: () => Promise.all(work),
@@ -95,7 +95,7 @@ const functions = {
    * Posts a body for the package of a provider, and returns the number of calls of generate and the last request. The
    * provider responds with `status`, or rejects HEIC and empty content.
    */
-  async postToProvider(prefix, name, body, status, options = { commonFiles: true }) {
+  async postToProvider(prefix, name, body, status, options) {
     const result = { calls: 0 }
     const fetch = async (_, { body }) => {
       if (status || /heic;|"media_type":"image.heic|"content":\[\]/.test(body)) return new Response("{}", { status: status ?? 400 })
@@ -114,7 +114,7 @@ const functions = {
       return streamText({ model, messages: await convertToModelMessages(messages), maxRetries: 0, onError() {} })
     }
     const request = new Request("http://localhost/", { method: "POST", body: JSON.stringify({ id: "c", ...body }) })
-    const text = await (await chatsIn(prefix, { context: "store", ...options }).handle(request, generate)).text()
+    const text = await (await chatsIn(prefix, options).handle(request, generate)).text()
     await Promise.all(work)
     return { text, ...result }
   },
@@ -143,13 +143,8 @@ const functions = {
   handOver: () => continuing.runs.handOver({ graceSeconds: 0 }),
 
   open: (name, api, messages) => void openPage(name, messages, new DefaultChatTransport({ api })),
-  follow(name, api) {
-    const page = openPage(name, [], new SharedChatTransport({ api }))
-    page.close = page.shared.follow({ id: "c", setMessages: (update) => (page.messages = update(page.messages)) })
-  },
   begin: (name, method, ...args) => void pages.get(name)[method](...args),
   call: (name, method, ...args) => pages.get(name)[method](...args),
-  stop: (name) => pages.get(name).shared.stop(),
   show(name) {
     const { messages, status, error, calls } = pages.get(name)
     return { messages, status, error: error?.message, calls: calls.length }

@@ -12,10 +12,10 @@ from calls import Call
 from chats import chunks_in
 from jobs import reserve, write
 from scripted import Script, openai_model
-from test_agents import FRAMEWORKS, PAY, RAINS, RUNS, SEARCH, Page, fail_once, open_page
+from test_agents import FRAMEWORKS, PAY, RAINS, RUNS, SEARCH, Page, open_page
 from workers import eventually
 
-from mainstem import InvalidRequestError, Runs
+from mainstem import Runs
 
 from support import broken_response
 
@@ -562,22 +562,6 @@ builder.add_edge(START, "route").add_edge("tools", "route")
     assert (await servers.finish(), servers.effects) == ([*SEARCH, UNKNOWN], ["search Oslo"])
 
 
-async def test_job_that_continues_keeps_its_steps(open_page: Callable[..., Page]) -> None:
-    jobs: list[tuple[str, str]] = []
-    page = open_page("langgraph", lambda code: code.replace("request, model, format", "request, job=send, format"))
-    page.names["send"], model = lambda *job: jobs.append(job), Servers(page, []).model
-    asked = page.ask("use search")
-    await eventually(lambda: jobs)
-    fail_once(page.script, "result: found")
-    with pytest.raises(ConnectionError, match="overloaded"):
-        await write(page.chats, *jobs[0], model)
-    assert await write(page.chats, *jobs[0], model) == "finished"
-    with broken_response():
-        await asked
-    assert (page.script.prompts[1:], page.script.effects) == ([[*SEARCH, "result: found"]], ["search Oslo"])
-    assert await page.texts() == ["use search", "Wait. output-available It rains."]
-
-
 async def test_code_of_the_guide_answers(open_page: Callable[..., Page]) -> None:
     code = RUNS.replace('"runs/chat/"', 'f"runs/{current_user()}/", deadline_seconds=7200')
     page = open_page("pydantic-ai", lambda guide: guide.replace("request, model", "request, runs") + code)
@@ -586,8 +570,8 @@ async def test_code_of_the_guide_answers(open_page: Callable[..., Page]) -> None
         assert await page.texts() == ["use search", "Wait. output-available It rains."]
 
 
-async def test_one_name_in_place_of_a_list_is_an_error(open_page: Callable[..., Page]) -> None:
+async def test_one_name_in_place_of_a_list_is_an_error(open_page: Callable[..., Page], errors: list[Any]) -> None:
     page = open_page("pydantic-ai")
     id = await reserve(page.chats, page.name, "hello", format="ai-sdk")
-    with pytest.raises(InvalidRequestError, match="no list of names"):
-        await write(page.chats, page.name, id, Servers(page, "search").model)
+    assert await write(page.chats, page.name, id, Servers(page, "search").model) == "failed"
+    assert "no list of names" in str(errors.pop().exc_info[1])

@@ -4,14 +4,13 @@ import asyncio
 import re
 import uuid
 from collections.abc import AsyncIterator, Callable
-from contextlib import nullcontext
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from calls import Call
 from chats import chunks_in, summary
-from jobs import reserve, write
+from jobs import outlast, queued, reserve
 from scripted import Script, langchain_model, openai_model, pydantic_ai_model
 from workers import eventually
 
@@ -19,7 +18,6 @@ from mainstem import Chats, Mainstem
 
 import times
 from cluster import ROOT
-from support import broken_response
 
 GUIDE = (ROOT / "docs" / "guides" / "frameworks.md").read_text()
 COMMON, PYDANTIC_AI, AG_UI, LANGGRAPH, OPENAI_AGENTS, PARTS, RUNS = re.findall(
@@ -225,29 +223,15 @@ async def test_steering(open_page: Open, framework: str) -> None:
 
 
 @pytest.mark.parametrize("framework", FRAMEWORKS)
-@pytest.mark.parametrize("failures", [0, 2])
-async def test_job_runs_the_same_model(open_page: Open, framework: str, failures: int) -> None:
-    jobs: list[tuple[str, str]] = []
-    page = open_page(framework, lambda code: code.replace("request, model, format", "request, job=send, format"))
-    page.names["send"] = lambda *job: jobs.append(job)
-    stream_ag_ui = getattr(page.names.get("pydantic_ai"), "stream_ag_ui", None)
-    model = (lambda run: stream_ag_ui(page.names["agent"], run)) if page.is_ag_ui else page.names["model"]
-
-    async def work(request: Call, failures: int = 0) -> None:
-        await eventually(lambda: jobs)
-        for _ in range(failures):
-            fail_once(page.script, "result: receipt")
-            with pytest.raises(ConnectionError, match="overloaded"):
-                await write(page.chats, *jobs[0], model)
-        assert await write(page.chats, *jobs.pop(), model) == "finished"
-        # A new attempt breaks the response on purpose.
-        with broken_response() if failures else nullcontext():
-            await request
-
-    await work(page.ask("use pay"))
+async def test_job_runs_the_same_model(open_page: Open, framework: str) -> None:
+    tasks: list[asyncio.Task[None]] = []
+    page = open_page(framework, lambda code: code.replace("request, model, format", "request, runs, format"))
+    page.names["runs"] = queued(page.chats, page.names["model"], tasks)
+    await page.ask("use pay")
     await page.texts()
-    await work((await page.decision(True))(), failures)
-    await work(page.ask("next"))
+    await (await page.decision(True))()
+    await page.ask("next")
+    await asyncio.gather(*tasks)
     assert (page.script.prompts[-1], page.script.effects) == (
         [*PAY, "result: receipt", RAINS, "user: next"],
         ["pay 90"],
@@ -271,9 +255,7 @@ async def test_job_retries_after_an_error_of_the_model(open_page: Open, framewor
     page = open_page(framework)
     fail_once(page.script, "user: hello")
     id = await reserve(page.chats, page.name, "hello", format="ai-sdk" if framework == "pydantic-ai" else "parts")
-    with pytest.raises(ConnectionError, match="overloaded"):
-        await write(page.chats, page.name, id, page.names["model"])
-    assert await write(page.chats, page.name, id, page.names["model"]) == "finished"
+    assert await outlast(page.chats, page.name, id, page.names["model"]) == [2]
     assert await page.texts() == ["hello", "It rains."]
 
 
@@ -287,9 +269,7 @@ async def test_langgraph_continues_an_approval_in_the_retry_of_a_job(open_page: 
     page.script.respond = lambda prompt: respond(["user: use search"] if prompt[-1] == "result: receipt" else prompt)
     fail_once(page.script, last_line)
     id = await reserve(page.chats, page.name, {"messages": [answer]}, format="parts")
-    with pytest.raises(ConnectionError, match="overloaded"):
-        await write(page.chats, page.name, id, page.names["model"])
-    assert await write(page.chats, page.name, id, page.names["model"]) == "finished"
+    assert await outlast(page.chats, page.name, id, page.names["model"]) == [2]
     assert page.script.effects == ["pay 90", "search Oslo"]
     assert await page.next_prompt() == [*PAY, "result: receipt", *SEARCH[1:], "result: found", RAINS]
 
@@ -314,11 +294,10 @@ async def test_langgraph_keeps_a_result_that_its_checkpoints_lack(open_page: Ope
             yield part
 
     id = await reserve_approved_payment(page)
-    for is_last in False, True:
+    for _ in range(2):
         fail_once(page.script, "result: receipt")
-        with pytest.raises(ConnectionError):
-            await write(page.chats, page.name, id, model, is_last=is_last)
-    assert (await page.texts(), page.script.effects) == (["use pay", "Wait. output-available"], ["pay 90"])
+    assert await outlast(page.chats, page.name, id, model) == [3]
+    assert (await page.texts(), page.script.effects) == (["use pay", "Wait. output-available It rains."], ["pay 90"])
 
 
 async def test_langgraph_retries_a_job_that_fails_after_the_graph(open_page: Open) -> None:
@@ -327,12 +306,11 @@ async def test_langgraph_retries_a_job_that_fails_after_the_graph(open_page: Ope
     async def failing(run: Any) -> AsyncIterator[object]:
         async for part in page.names["model"](run):
             yield part
-        raise ConnectionError("The usage is not saved.")
+        if run.attempt == 1:
+            raise ConnectionError("The usage is not saved.")
 
     id = await reserve_approved_payment(page)
-    with pytest.raises(ConnectionError, match="usage"):
-        await write(page.chats, page.name, id, failing)
-    assert await write(page.chats, page.name, id, page.names["model"]) == "finished"
+    assert await outlast(page.chats, page.name, id, failing) == [2]
     assert (await page.texts(), page.script.effects) == (["use pay", "Wait. output-available It rains."], ["pay 90"])
     assert (len(page.script.prompts), page.names["graph"].checkpointer.storage) == (2, {})
 
@@ -347,9 +325,7 @@ graph = outer.add_edge(START, "inner").compile(InMemorySaver())
 """
     page = open_page("langgraph", lambda guide: guide + code)
     id = await reserve_approved_payment(page)
-    with pytest.raises(ConnectionError, match="usage"):
-        await write(page.chats, page.name, id, page.names["model"])
-    assert await write(page.chats, page.name, id, page.names["model"]) == "finished"
+    assert await outlast(page.chats, page.name, id, page.names["model"]) == [2]
     assert await page.texts() == ["use pay", "Wait. output-available It rains."]
 
 

@@ -20,7 +20,7 @@ from starlette.requests import Request
 from starlette.routing import Route
 from workers import eventually
 
-from mainstem import Chats, ConflictError, InvalidRequestError, Mainstem, ModelRun, UnavailableError, blocking, parts
+from mainstem import Chats, InvalidRequestError, Mainstem, MainstemError, ModelRun, blocking, parts
 
 import times
 from support import Connect, Proxy
@@ -303,39 +303,6 @@ async def test_blocked_chat_starts_no_model(site: Site) -> None:
     assert ((await site.ask("q", saying("a"))).status, site.prompts, site.jobs) == (409, [], [])
 
 
-@pytest.mark.parametrize("is_delivered", [False, True])
-async def test_approval_is_open_again_if_no_worker_has_seen_it(connect: Connect, is_delivered: bool) -> None:
-    site = Site(connect())
-    await site.ask("q", saying(parts.ToolCall("call", "pay", 5), parts.ApprovalRequest("call")), format="parts")
-    answer = (await site.chats.history(site.name)).messages[-1]
-    call = answer["parts"][-1]
-    call |= {"state": "approval-responded", "approval": {**call["approval"], "approved": True}}
-
-    with pytest.raises(OSError):
-        await site.chats.answer(site.name, {"messages": [answer]}, job=send, format="parts")
-    again = await site.ask(answer, saying(parts.ToolResult("call", "receipt")), format="parts")
-    want = (409, "output-error") if is_delivered else (200, "output-available")
-    assert (again.status, (await site.history())[0][-1]) == want
-
-
-async def test_waiting_job_leaves_its_worker_to_a_retry(connect: Connect) -> None:
-    site = Site(connect())
-    first, second = [await reserve(site.chats, site.name, q, format="text", overlap="wait") for q in ("q1", "q2")]
-    with pytest.raises(RuntimeError):
-        await write(site.chats, site.name, first, saying(RuntimeError()))
-    with pytest.raises(UnavailableError, match="waits for the retry"):
-        await write(site.chats, site.name, second, saying("early"))
-
-    async def retry(_: ModelRun) -> AsyncIterator[str]:
-        # Behind a running attempt, the job waits.
-        assert "retry" not in (await site.client.info(f"{site.name}/answers/{first}")).labels
-        site.jobs.append(asyncio.create_task(write(site.chats, site.name, second, saying("a2"))))
-        yield "a1"
-
-    assert await write(site.chats, site.name, first, retry) == "finished"
-    assert await site.history() == (["q1", "a1", "q2", "a2"], [])
-
-
 async def test_blocking_function_is_called_in_the_thread_of_its_values(site: Site) -> None:
     threads = []
 
@@ -357,7 +324,7 @@ async def test_reserve_takes_the_body_of_a_tab(connect: Connect) -> None:
     site = Site(connect())
     id = await reserve(site.chats, site.name, {"messages": [message("q")]})
     assert await write(site.chats, site.name, id, saying("a")) == "finished"
-    with pytest.raises(ConflictError, match="has changed on another page"):
+    with pytest.raises(MainstemError, match="CHAT_CHANGED"):
         await reserve(site.chats, site.name, {"messages": [message("q"), message("a9")]})
     assert await site.history() == (["q", "a"], [])
 

@@ -47,9 +47,7 @@ class Views:
     def serve(self, request: Any, rest: str) -> Any:
         if rest == "list":
             return self.chats.serve_list(self.folder, request)
-        if rest == "stream":
-            return self.chats.serve(self.name, request)
-        return self.chats.response(self.name, rest, request=request)
+        return self.chats.serve(self.name, request)
 
     def model(self, run: blocking.ModelRun) -> Iterator[str]:
         yield "<0>"
@@ -155,7 +153,7 @@ async def test_chat(
         queries_log=[],
     )
     monkeypatch.setattr(db.connections, "all", lambda **_: [connection])
-    options = {"lease_seconds": 3600, "deadline_seconds": 3600}
+    options = {"lease_seconds": 3600}
     async with AsyncExitStack() as stack:
         other = blocking.Mainstem(cluster.urls, token=cluster.api_key)
         stack.push_async_callback(asyncio.to_thread, other.close)
@@ -176,17 +174,8 @@ async def test_chat(
 
         assert (await session.patch("/list?id=c", json={"title": "Trip"})).status == 204
         assert [chat["title"] for chat in (await (await session.get("/list")).json())["chats"]] == ["Trip"]
-
-        jobs = Chats(client, **options)
-        id = await jobs.reserve(views.name, "q2")
-        writing = asyncio.create_task(jobs.write(views.name, id, views.async_model))
-        events = await Reading(await session.get(f"/{id}")).until(0)
-        await jobs.stop(views.name)
-        await events.until_text("event: stopped")
-        assert await writing == "stopped"
-        assert (await session.get(f"/{id}", headers={"Last-Event-ID": events.leave()})).status == 204
         reloaded.leave()
-        for live in asked, reloaded, events:
+        for live in asked, reloaded:
             assert live.response.headers["Content-Encoding"] == "identity"
             assert "no-transform" in live.response.headers["Cache-Control"]
 

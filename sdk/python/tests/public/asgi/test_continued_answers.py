@@ -1,6 +1,7 @@
 """The agents of docs/guides/frameworks.md continue an answer that has not finished, as the hook asks them to."""
 
 import uuid
+from typing import Any
 
 import pytest
 from calls import Call
@@ -56,13 +57,13 @@ async def test_approved_call_does_not_run_again_also_after_a_crash(deploy: Deplo
     assert (await page.texts())[1] == "Wait. output-error It rains."
 
 
-async def test_job_continues_after_its_last_attempt_has_failed(open_page: Open) -> None:
+async def test_job_continues_after_its_last_attempt_has_failed(open_page: Open, errors: list[Any]) -> None:
     page = open_page("pydantic-ai")
     chats, model = page.chats, page.names["model"]
     fail_once(page.script, "result: found")
     id = await reserve(chats, page.name, "use search", format="ai-sdk")
-    with pytest.raises(ConnectionError, match="overloaded"):
-        await write(chats, page.name, id, model)
+    assert await write(chats, page.name, id, model) == "failed"
+    assert "overloaded" in str(errors.pop().exc_info[1])
     id = await reserve(chats, page.name, await request_of(page), format="ai-sdk")
     assert await write(chats, page.name, id, model) == "finished"
     assert (await page.texts())[1] == "Wait. output-available It rains."

@@ -1,4 +1,4 @@
-"""With `keep_state`, each answer begins with the state of the answer before it. Only backends can read this state."""
+"""Each answer begins with the state of the answer before it. Only backends can read this state."""
 
 import asyncio
 import operator
@@ -10,7 +10,7 @@ from typing import Annotated, Any
 
 import pytest
 from differential import Stage, stage
-from jobs import reserve, write
+from jobs import outlast, reserve, write
 from providers import Step
 from test_same_prompts_langgraph import Agent
 
@@ -31,7 +31,7 @@ class Notebook:
         self.chats = Chats(client, lease_seconds=3600, **options)
         self.new_saver: Any = InMemorySaver if has_saver else lambda: None
         self.continues = continues
-        self.options: dict[str, Any] = {"keep_state": True}
+        self.options: dict[str, Any] = {}
         self.more: Callable[[Any], Any] = lambda _: {}
         self.states: list[Any] = []
         self.has_noted = asyncio.Event()
@@ -143,16 +143,14 @@ async def test_attempt_that_ends_before_its_input_leaves_the_state(client: Mains
     class Failing(InMemorySaver):
         def put(self, config: Any, checkpoint: Any, metadata: Any, new_versions: Any) -> Any:
             if metadata["step"] >= -1:
-                raise OSError("The disk is away.")
+                book.new_saver = InMemorySaver
+                raise ConnectionError("The disk is away.")
             return super().put(config, checkpoint, metadata, new_versions)
 
     book = Notebook(client, continues=True)
     await book.send("a")
     job, book.new_saver = await reserve(book.chats, book.name, "b", format="parts"), Failing
-    with pytest.raises(OSError, match="disk"):
-        await write(book.chats, book.name, job, book.model, is_last=False)
-    book.new_saver = InMemorySaver
-    await write(book.chats, book.name, job, book.model)
+    assert await outlast(book.chats, book.name, job, book.model) == [2]
     assert parts.text_of((await book.messages())[-1]) == "a b"
 
 

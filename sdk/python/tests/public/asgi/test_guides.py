@@ -13,13 +13,11 @@ from calls import Call, streaming
 from chats import summary
 from fastapi import FastAPI, Request
 from fastapi.responses import StreamingResponse
-from fastapi.sse import EventSourceResponse
 from openai import AsyncOpenAI
 from providers import Provider
 from workers import eventually
 
 from mainstem import Chats, Mainstem, blocking, parts, path
-from mainstem.asgi import Resumable
 
 from cluster import ROOT, Cluster
 from manual import blocks_of
@@ -193,37 +191,18 @@ async def test_fastapi_sends_the_task_of_the_guide(client: Mainstem, cluster: Cl
     await server.until_stored(["Count to 2", "1 2 "])
 
 
-async def test_route_of_the_reference_takes_a_user_message_during_its_answer(client: Mainstem) -> None:
-    user, gate, app = SimpleNamespace(id=uuid.uuid4().hex), asyncio.Event(), FastAPI()
-    prompts = []
+async def test_middleware_of_the_guide_serves_only_the_owner(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def current_user(request: Request) -> object:
+        return SimpleNamespace(id=request.headers["user"]) if "user" in request.headers else None
 
-    async def current_user(_: Request) -> object:
-        return user
-
-    async def model(messages: list[Any]) -> AsyncIterator[str]:
-        prompts.append(summary(messages))
-        yield f"about {summary(messages)[-1]}"
-        await gate.wait()
-
-    first, owner, route = blocks_of("docs/resumable.md")[:3]
-    exec(first, {"app": FastAPI()})
-    given = [current_user, model, Request, Resumable, EventSourceResponse]
-    names = {"app": app, "mainstem": client, **{one.__name__: one for one in given}}
-    # A long lease survives a stall of the machine.
-    exec(owner.replace("history=True", "history=True, lease_seconds=3600") + route, names)
-
-    def ask(text: str) -> Call:
-        return Call(app, "POST /chat", body={"id": "c", "messages": [{"role": "user", "content": text}]})
-
-    async def waits() -> bool:
-        return bool((await chats.history(name)).waiting)
-
-    chats, name, asked = Chats(client), f"users/{user.id}/chats/c", ask("one")
-    await eventually(lambda: asked.body)
-    steered = ask("two")
-    await eventually(waits)
-    gate.set()
-    assert ((await asked).status, (await steered).status) == (200, 204)
-    history = json.loads((await Call(app, "GET /chat/c/stream?after=")).body)
-    assert summary(history["messages"]) == ["one", "about one (two) about two"]
-    assert prompts == [["one"], ["two"]]
+    app, ada = FastAPI(), {"user": uuid.uuid4().hex}
+    app.post("/chat")(lambda: StreamingResponse(["data: a\n\n"], media_type="text/event-stream"))
+    monkeypatch.setenv("DS_URL", ",".join(cluster.urls))
+    monkeypatch.setenv("DS_TOKEN", cluster.api_key)
+    names: dict[str, Any] = {"app": app, "current_user": current_user}
+    exec(block_with("Resumable", "docs/guides/resumable.md"), names)
+    async with names["mainstem"]:
+        asked = await Call(app, "POST /chat", ada, body={"id": "c", "messages": []})
+        resumed = [await Call(app, "GET /chat/c/stream", headers) for headers in (ada, {"user": "bob"}, {})]
+    assert ([call.status for call in resumed], resumed[0].body) == ([200, 204, 403], asked.body)
+    assert asked.body.startswith(b"data: a\n")

@@ -6,7 +6,7 @@ import os
 import subprocess
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import nullcontext, suppress
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -14,12 +14,12 @@ import pytest
 from calls import Call
 from chats import SCENARIOS, Application, chunks_in, events_of, message, say, summary
 from followers import poll
-from jobs import reserve
+from jobs import queued, reserve
 from test_chats import unfinished
 from test_guides import Server
 from workers import eventually
 
-from mainstem import Chats, ConflictError, Mainstem, ModelRun, Runs, parts, path
+from mainstem import Chats, Mainstem, MainstemError, ModelRun, Runs, parts, path
 
 from cluster import ROOT, Cluster
 from support import Connect, Proxy, collect, until
@@ -221,11 +221,8 @@ async def test_history_and_reload_equal_the_tab_that_has_asked(js: JavaScript, c
     assert ((await app.chats.history(app.name)).messages, reloaded["calls"]) == (asking["messages"], 0)
 
 
-@pytest.mark.parametrize("history", [False, True])
-async def test_plain_tab_resumes_without_doubled_text(
-    js: JavaScript, client: Mainstem, start: Start, history: bool
-) -> None:
-    app = Application(client, history=history)
+async def test_plain_tab_resumes_without_doubled_text(js: JavaScript, client: Mainstem, start: Start) -> None:
+    app = Application(client)
     first, second = (start(app.worker(poll_seconds=0.5)) + "/chat" for _ in "ab")
     app.scripts = [[{"type": "start"}, *unfinished("a", gate := asyncio.Event(), {**say("b")[1]})]]
     await js("open", "page", first, [])
@@ -246,34 +243,12 @@ async def test_plain_tab_resumes_without_doubled_text(
     async def has_ended() -> bool:
         return not (await app.chats.history(app.name)).answer_id
 
-    # This tab loads the whole answer from the history, or with another ID from a database.
+    # This tab loads the whole answer from the history.
     await eventually(has_ended)
-    loaded = (await app.chats.history(app.name)).messages if history else [message("q"), message("a7=ab")]
+    loaded = (await app.chats.history(app.name)).messages
     await js("open", "later", second, loaded)
     await js("call", "later", "resumeStream")
     assert summary((await js("show", "later"))["messages"]) == ["q", "ab"]
-
-
-async def test_devices_share_a_chat(js: JavaScript, client: Mainstem, start: Start) -> None:
-    app = Application(client, overlap="wait")
-    app.scripts = [unfinished("a1"), say("a2")]
-    for device in "laptop", "phone":
-        await js("follow", device, start(app.worker(poll_seconds=0.5)) + "/chat")
-    try:
-        await js("begin", "laptop", "sendMessage", {"text": "q1"})
-        await until_shown(js, "phone", ["q1", "a1"])
-        await js("begin", "phone", "sendMessage", {"text": "q2"})
-
-        async def waits() -> bool:
-            return bool((await app.chats.history(app.name)).waiting)
-
-        await eventually(waits)
-        await js("stop", "laptop")
-        for device in "laptop", "phone":
-            await until_shown(js, device, ["q1", "a1", "q2", "a2"], "ready")
-    finally:
-        for device in "laptop", "phone":
-            await js("call", device, "close")
 
 
 async def test_sidebar_follows_renames_and_deletes(js: JavaScript, client: Mainstem, start: Start) -> None:
@@ -295,8 +270,7 @@ async def test_sidebar_follows_renames_and_deletes(js: JavaScript, client: Mains
         await js("closeList")
 
 
-@pytest.mark.parametrize("history", [False, True])
-async def test_client_of_ag_ui_reconnects(js: JavaScript, client: Mainstem, start: Start, history: bool) -> None:
+async def test_client_of_ag_ui_reconnects(js: JavaScript, client: Mainstem, start: Start) -> None:
     def text(step: str, **fields: str) -> dict[str, str]:
         return {"type": f"TEXT_MESSAGE_{step}", "messageId": "m", **fields}
 
@@ -308,7 +282,7 @@ async def test_client_of_ag_ui_reconnects(js: JavaScript, client: Mainstem, star
     async def has_beginning(name: object) -> bool:
         return await contents(name) == ["q", "a"]
 
-    app, gate, ids = Application(client, history=history), asyncio.Event(), {"threadId": "c", "runId": "r"}
+    app, gate, ids = Application(client), asyncio.Event(), {"threadId": "c", "runId": "r"}
     events = [
         text("START", role="assistant"),
         text("CONTENT", delta="a"),
@@ -316,8 +290,8 @@ async def test_client_of_ag_ui_reconnects(js: JavaScript, client: Mainstem, star
         text("CONTENT", delta="b"),
         text("END"),
     ]
-    app.headers, app.scripts = {}, [[{"type": "RUN_STARTED", **ids}, *events, {"type": "RUN_FINISHED", **ids}]]
-    first, second = (start(app.worker(poll_seconds=0.5)) + "/chat" for _ in "ab")
+    app.scripts = [[{"type": "RUN_STARTED", **ids}, *events, {"type": "RUN_FINISHED", **ids}]]
+    first, second = (start(app.worker(format="ag-ui", poll_seconds=0.5)) + "/chat" for _ in "ab")
     question = {"id": "q", "role": "user", "content": "q"}
     await js("runAgent", "early", f"{second}/c/stream", [question])
     assert await contents("early", True) == ["q"]
@@ -362,7 +336,7 @@ async def test_erase_of_javascript_reaches_a_late_run(
     gate.set()
     if run == "catches up":
         end.set()
-    with pytest.raises(ConflictError) if run == "is reserved" else nullcontext():
+    with pytest.raises(MainstemError, match="FOLDER_BLOCKED") if run == "is reserved" else nullcontext():
         await asked
     assert await collect(client.list(user)) == []
 
@@ -379,16 +353,15 @@ class Tabs:
         self.js, self.gate = js, asyncio.Event()
         self.runs: list[ModelRun] = []
         self.jobs: list[asyncio.Task[None]] = []
-        self._worker = Chats(client)
         route = """
 @app.post("/api/chat")
 async def ask(request: Request, user: User):
     body = await request.json()
     name, overlap = path("users/{}/chats/{}", user, body["id"]), body.get("overlap", "replace")
-    return await chats.answer(name, body, format="parts", overlap=overlap, **source)
+    return await chats.answer(name, body, source, format="parts", overlap=overlap)
 """
-        source = {"job": self._send_job} if has_jobs else {"model": self._model}
-        self.servers = {tab: Server(client, route, source=source) for tab in "ab"}
+        self.source = queued(Chats(client, lease_seconds=3600), self._model, self.jobs) if has_jobs else self._model
+        self.servers = {tab: Server(client, route, source=self.source) for tab in "ab"}
 
     async def until(self, texts: list[str], status: str = "ready", **fields: object) -> dict[str, Any]:
         """Waits until both tabs show the same chat, and returns the state of the first."""
@@ -404,14 +377,6 @@ async def ask(request: Request, user: User):
                 assert time.monotonic() < deadline, (tab, got, state.get("error"))
                 await asyncio.sleep(0.02)
         return state
-
-    async def _send_job(self, name: str, answer_id: str) -> None:
-        async def attempts() -> None:
-            for is_last in False, True:
-                with suppress(RuntimeError):
-                    await self._worker.write(name, answer_id, self._model, is_last=is_last)
-
-        self.jobs.append(asyncio.create_task(attempts()))
 
     async def _model(self, run: ModelRun) -> AsyncIterator[object]:
         self.runs.append(run)
@@ -429,7 +394,7 @@ async def ask(request: Request, user: User):
             if text in ("slow", "fail") and len(self.runs) == 1:
                 await self.gate.wait()
                 if text == "fail":
-                    raise RuntimeError("overloaded")
+                    raise ConnectionError("overloaded")
                 yield "".join(summary(await run.steering()))
 
 
@@ -444,6 +409,8 @@ async def tabs(js: JavaScript, client: Mainstem, start: Start, request: pytest.F
     await js("closeTabs")
     tabs.gate.set()
     await asyncio.gather(*tabs.jobs)
+    if isinstance(tabs.source, Runs):
+        await tabs.source.hand_over()
 
 
 async def test_shared_chat_stops_edits_and_shows_versions(js: JavaScript, tabs: Tabs) -> None:
@@ -476,11 +443,9 @@ async def test_shared_chat_approves_runs_tools_and_sends_files(js: JavaScript, t
     assert [call for tab in "ab" for call in (await js("showTab", tab))["calls"]] == [{"n": 1}]
     assert await js("sendFile", "b", "read", "Hi")
     state = await tabs.until([*texts, "read", "5"])
-    shown, given = (
-        next(part["url"] for part in message["parts"] if part["type"] == "file")
-        for message in (state["messages"][-2], tabs.runs[-1].messages[-1])
-    )
-    assert (await js("readFile", "a", shown), given) == ("Hi", "data:text/plain;base64,SGk=")
+    shown = next(part["url"] for part in state["messages"][-2]["parts"] if part["type"] == "file")
+    given = next(part["text"] for part in tabs.runs[-1].messages[-1]["parts"] if part["text"] != "read")
+    assert (await js("readFile", "a", shown), given) == ("Hi", "[File a.txt]\nHi")
 
 
 @pytest.mark.parametrize(("overlap", "texts"), [("wait", ["1", "next", "2"]), ("steer", ["1 (next) next"])])
@@ -494,6 +459,8 @@ async def test_shared_chat_sends_during_an_answer(js: JavaScript, tabs: Tabs, ov
 
 
 async def test_shared_chat_shows_a_failure_or_the_next_attempt(js: JavaScript, tabs: Tabs, errors: list[Any]) -> None:
+    if isinstance(tabs.source, Runs):
+        await tabs.source.start()
     assert await js("act", "a", "send", {"text": "fail"})
     answer = (await tabs.until(["fail", "1"], "streaming"))["messages"][1]["id"]
     tabs.gate.set()

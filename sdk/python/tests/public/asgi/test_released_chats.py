@@ -99,10 +99,10 @@ async def store_chats(app: Application) -> None:
     approval = {"type": "tool-approval-request", "approvalId": "a", "toolCallId": "c"}
     await app.ask(["q"], [{"type": "start", "messageId": "a"}, CALL, approval, {"type": "finish"}], id="approval")
     await app.ask(["q"], [*answer("a")[:3], {"type": "error", "errorText": "The model failed."}], id="failed")
-    app.headers = {}
-    await app.ask(["q"], [{"text": "one "}, {"text": "two"}], id="events")
     content = {"type": "TEXT_MESSAGE_CONTENT", "messageId": "m", "delta": "hello"}
-    await app.ask(["q"], [{"type": "RUN_STARTED"}, content, {"type": "RUN_FINISHED"}], id="ag-ui")
+    events = [{"type": "RUN_STARTED"}, content, {"type": "RUN_FINISHED"}]
+    question = {"id": "q", "role": "user", "content": "q"}
+    await app.ask([question], events, app.worker(format="ag-ui"), id="ag-ui", threadId="ag-ui", runId="r")
 
 
 async def attach(chats: Chats, chat: str) -> dict[str, Any]:

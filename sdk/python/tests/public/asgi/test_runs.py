@@ -883,53 +883,14 @@ async def test_bad_arguments(site: Site) -> None:
     for options, text in ({"data": "x" * 20_000}, "limit is 16384"), ({"format": "text"}, "that of Runs"):
         with pytest.raises(InvalidRequestError, match=text):
             await site.chats.answer(site.name, "q", site.server(), **options)
-    with pytest.raises(InvalidRequestError, match="needs a model"):
-        await write(site.chats, site.name, "id", [])
-
-
-async def test_job_continues_after_its_finished_steps(site: Site) -> None:
-    chats = Chats(site.client, deadline_seconds=NEVER)
-    site.agent.pause_at("in b")
-    id = await reserve(chats, site.name, "q", format="parts", data="user")
-    first = asyncio.create_task(write(chats, site.name, id, site.agent))
-    await site.agent.reaches("in b")
-    assert [await write(chats, site.name, id, site.agent), await first] == ["finished", "replaced"]
-    assert await site.settled() == (["q", f"<a> {DONE} <b> output-error end"], [])
-    assert [(run.attempt, run.data) for run in site.agent.runs] == [(1, "user"), (2, "user")]
-    assert (site.agent.effects, (await chats.history(site.name)).attempts) == (["a", "b"], {id: 2})
-
-
-@pytest.mark.parametrize("is_stopped", [False, True])
-async def test_job_that_starts_again_keeps_the_result_of_an_approved_tool(site: Site, is_stopped: bool) -> None:
-    chats, model = Chats(site.client, deadline_seconds=NEVER), Payment()
-    model.in_tool.set()
-    model.after_tool.set()
-    await write(chats, site.name, await reserve(chats, site.name, "q", format="parts"), model)
-    body = {"messages": [approving((await chats.history(site.name)).messages[-1])]}
-    id = await reserve(chats, site.name, body, format="parts")
-
-    async def failing(run: ModelRun) -> AsyncIterator[Any]:
-        async for value in model(run):
-            yield value
-        raise OSError
-
-    async def stopping(run: ModelRun) -> AsyncIterator[Any]:
-        await chats.stop(site.name)
-        await run.wait_for_stop()
-        yield "late"
-
-    with pytest.raises(OSError):
-        await write(chats, site.name, id, failing)
-    await write(chats, site.name, id, stopping if is_stopped else model)
-    want = (["q", DONE], ["stopped"]) if is_stopped else (["q", f"{DONE} paid"], [])
-    assert (await site.settled(), model.count) == (want, 1)
 
 
 async def test_queued_user_message_whose_job_finds_no_worker_is_lost(site: Site) -> None:
-    chats = Chats(site.client, deadline_seconds=NEVER)
+    chats = Chats(site.client, lease_seconds=NEVER)
     ids = [await reserve(chats, site.name, message(q), format="text", overlap="wait") for q in ("q1", "q2", "q3")]
     await expire(site.client, f"{site.name}/answers/{ids[1]}")
     await write(chats, site.name, ids[0], saying("a1"))
     assert (await chats.history(site.name)).outcomes == {"q2": "lost"}
-    assert [await write(chats, site.name, id, saying("a")) for id in ids[1:]] == ["lost", "finished"]
+    for id in ids[1:]:
+        await write(chats, site.name, id, saying("a"))
     assert await site.settled() == (["q1", "a1", "q2", "q3", "a"], ["lost"])
