@@ -486,6 +486,10 @@ class InnerWriter(Writer):
         """Sends the queued messages without a wait for a tick or a slot."""
         self._producer.hurry()
 
+    async def close_without_will(self, labels: Labels | None, *, failed: bool) -> None:
+        """Like `close`, for a stream whose messages already report the failure."""
+        await asyncio.shield(self._close([], labels, failed=failed))
+
     def begin_to_fail(self, last: bytes, labels: Labels) -> None:
         """Like `close` with `failed`, but it does not wait."""
         self._close([last], labels, failed=True)

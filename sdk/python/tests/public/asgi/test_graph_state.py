@@ -24,13 +24,12 @@ __all__ = ["stage"]
 class Notebook:
     """The graph notes each question, and then says its notes. Each run gets a new graph, as on another worker."""
 
-    def __init__(self, client: Mainstem, *, has_saver: bool = True, continues: bool = False, **options: Any) -> None:
+    def __init__(self, client: Mainstem, *, has_saver: bool = True, **options: Any) -> None:
         from langgraph.checkpoint.memory import InMemorySaver
 
         self.client, self.name = client, f"tests/{uuid.uuid4().hex}"
         self.chats = Chats(client, lease_seconds=3600, **options)
         self.new_saver: Any = InMemorySaver if has_saver else lambda: None
-        self.continues = continues
         self.options: dict[str, Any] = {}
         self.more: Callable[[Any], Any] = lambda _: {}
         self.states: list[Any] = []
@@ -102,9 +101,9 @@ class Notebook:
         return stream
 
 
-@pytest.mark.parametrize(("has_saver", "continues"), [(True, True), (False, False)])
-async def test_each_branch_has_its_own_state(client: Mainstem, has_saver: bool, continues: bool) -> None:
-    book = Notebook(client, has_saver=has_saver, continues=continues)
+@pytest.mark.parametrize("has_saver", [True, False])
+async def test_each_branch_has_its_own_state(client: Mainstem, has_saver: bool) -> None:
+    book = Notebook(client, has_saver=has_saver)
     book.more = lambda state: {"files": {state["messages"][-1].text: "text"}}
     assert [await book.send(text) for text in "ab"] == ["a", "a b"]
     assert (book.states[-1]["files"], book.states[-1].get("calls")) == ({"a": "text"}, None)
@@ -147,7 +146,7 @@ async def test_attempt_that_ends_before_its_input_leaves_the_state(client: Mains
                 raise ConnectionError("The disk is away.")
             return super().put(config, checkpoint, metadata, new_versions)
 
-    book = Notebook(client, continues=True)
+    book = Notebook(client)
     await book.send("a")
     job, book.new_saver = await reserve(book.chats, book.name, "b", format="parts"), Failing
     assert await outlast(book.chats, book.name, job, book.model) == [2]

@@ -22,7 +22,7 @@ class History:
     waiting: list[Json] = field(default_factory=list)
     """The messages that are queued behind the running answer."""
     times: dict[str, str] = field(default_factory=dict)
-    """The time of each message by its ID, as in RFC 3339. That of an answer is its start. Version 0.2.0 stored none."""
+    """The time of each message that has one, by its ID, as in RFC 3339. That of an answer is its start."""
     versions: dict[str, Json] = field(default_factory=dict)
     """The [versions](chat-routes.md#follow-a-chat) of edited messages, by message ID. Each value has the `index` of
     this version, and `branches` with an ID for each version.

@@ -212,7 +212,7 @@ async def _after_pause(turn: Turn) -> AsyncGenerator[bytes, None]:
         return record if is_new else PLACEHOLDER
 
     with suppress(MainstemError, BrokenResponseError):
-        async with aclosing(turn.chat.mainstem.messages(turn.chat.runs.name_of(turn.id), live=False)) as records:
+        async with aclosing(turn.chat.runs.records(turn.id)) as records:
             async for record in records:
                 if control_of(record) == "pause":
                     break

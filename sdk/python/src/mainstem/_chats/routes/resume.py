@@ -108,7 +108,7 @@ async def records(chat: Chat, run: str, first: int, view: View = lambda record: 
     match = re.fullmatch(r"([0-9]{1,15})\.([0-9]{1,15})", has)
     progress, is_exact = (int(match[1]), int(match[2])) if match else None, True
     if first and ATTEMPT_LABEL in info.labels:
-        first, is_exact = await _start_of(chat, name, first, progress)
+        first, is_exact = await _start_of(chat, run, first, progress)
 
     def text_of(records: list[Any]) -> bytes:
         return b"".join(sse.text_of("ai-sdk", view(_public(record))) + b"\n\n" for record in records)
@@ -130,7 +130,7 @@ async def records(chat: Chat, run: str, first: int, view: View = lambda record: 
                             first, is_exact = index, False
                     unseen = batch.messages[max(first - number, 0) :]
                     if progress and not abridger and any(map(is_attempt, unseen)):
-                        abridger = await _abridger_at(chat, name, max(first, number) if is_exact else 0)
+                        abridger = await _abridger_at(chat, run, max(first, number) if is_exact else 0)
                     number += len(batch.messages)
                     if batch.messages:
                         last, is_sent = batch.messages[-1], bool(unseen)
@@ -156,9 +156,9 @@ async def records(chat: Chat, run: str, first: int, view: View = lambda record: 
 # The sender gets the events of `Runs` before the store does. After a crash, its count can thus lie beyond
 # the next attempt, and stays too high. It then gets the last attempt, which replaces all that it has, unless its
 # `progress` fits. The result also says whether the tab has the messages before the start, and no others.
-async def _start_of(chat: Chat, name: str, first: int, progress: tuple[int, int] | None) -> tuple[int, bool]:
+async def _start_of(chat: Chat, run: str, first: int, progress: tuple[int, int] | None) -> tuple[int, bool]:
     attempts, index = {}, 0
-    async with aclosing(chat.mainstem.messages(name, live=False)) as messages:
+    async with aclosing(chat.runs.records(run)) as messages:
         async for record in messages:
             if not index and not has_direct_sender(record):
                 return first, True
@@ -174,9 +174,9 @@ async def _start_of(chat: Chat, name: str, first: int, progress: tuple[int, int]
 
 
 # Returns the abridger for a tab that has this number of messages.
-async def _abridger_at(chat: Chat, name: str, count: int) -> Abridger:
+async def _abridger_at(chat: Chat, run: str, count: int) -> Abridger:
     abridger = Abridger()
-    async with aclosing(chat.mainstem.messages(name, live=False)) as messages:
+    async with aclosing(chat.runs.records(run)) as messages:
         for _ in range(count):
             abridger.note(await anext(messages, None))
     return abridger

@@ -100,4 +100,4 @@ class Recording:
         # Another client can have closed or deleted the stream, and `Run` reports each other failure.
         if self.writer and not self.is_given_up:
             with suppress(Exception):
-                await self.writer.close(labels=outcome and outcome_label(outcome), failed=outcome == "failed")
+                await self.writer.close_without_will(outcome and outcome_label(outcome), failed=outcome == "failed")

@@ -123,7 +123,7 @@ async def _kept_in_stream(chat: Chat, run_id: str) -> list[Json]:
     name, progress = chat.runs.name_of(run_id), Progress()
     with suppress(NotFoundError):
         if await chat.mainstem.info(name):
-            async with aclosing(chat.mainstem.messages(name, live=False)) as records:
+            async with aclosing(chat.runs.records(run_id)) as records:
                 async for record in records:
                     if type_of(record) in ("finish", "abort"):
                         break

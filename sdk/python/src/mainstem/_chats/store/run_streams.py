@@ -2,8 +2,9 @@
 
 import functools
 import uuid
-from contextlib import suppress
-from typing import Literal, get_args
+from collections.abc import AsyncGenerator
+from contextlib import aclosing, suppress
+from typing import Any, Literal, get_args
 
 from ... import _times
 from ..._client import Mainstem
@@ -38,6 +39,13 @@ class RunStreams:
 
     def name_of(self, id: str) -> str:
         return self._folder + path("{}", id)
+
+    async def records(self, id: str) -> AsyncGenerator[Any, None]:
+        """Yields the messages that a run has so far. Unlike `Mainstem.messages`, it accepts a run that has failed."""
+        async with aclosing(self._mainstem.read(self.name_of(id), live=False)) as source:
+            async for batch in source:
+                for record in batch.messages:
+                    yield record
 
     async def create(
         self, id: str, options: Options, labels: Labels | None = None, headers: dict[str, str] | None = None
