@@ -19,13 +19,16 @@ class Scheduler:
         self._slots = slots
         # When the recent fast, successful batches ended.
         self._successes: list[float] = []
+        self._asked_at = 0.0
 
     def __len__(self) -> int:
         return len(self.queued) + self._running
 
     def demand(self, now: float) -> int:
         """Returns the number of leases to ask for: the free slots, plus a prefetch that grows with the throughput."""
-        self._successes = [at for at in self._successes if now - at < _times.ACK_SECONDS]
+        # The prefetch must last for a round trip, so it counts at least the successes since the last request.
+        since, self._asked_at = min(now - _times.ACK_SECONDS, self._asked_at), now
+        self._successes = [at for at in self._successes if at >= since]
         messages = sum(len(batch.grant.get("messages", ())) for batch in self.queued)
         prefetch = 2 * len(self._successes) if messages < MESSAGES_MAX else 0
         return max(0, min(self._slots.free() + prefetch - len(self.queued), LEASES_MAX - len(self)))

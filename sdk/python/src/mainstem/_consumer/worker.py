@@ -148,7 +148,7 @@ class Worker:
     async def _loop(self) -> None:
         failures, may_wait = 0, False
         while True:
-            request, is_last = self._next_request(may_wait), self._state() is State.LEAVING
+            request, is_last = self._next_request(may_wait, is_retry=failures > 0), self._state() is State.LEAVING
             try:
                 response = await self._send(request, is_last)
             except MainstemError as error:
@@ -181,7 +181,7 @@ class Worker:
             elif self._batches:
                 await self._pause(time.monotonic() + _times.LINGER_SECONDS)
 
-    def _next_request(self, may_wait: bool) -> dict[str, Any]:
+    def _next_request(self, may_wait: bool, *, is_retry: bool) -> dict[str, Any]:
         acks = [batch.ack() for batch in self._held.values() if batch.has_ended or not batch.is_revoked]
         self._seq, self._sent_at = self._seq + 1, time.monotonic()
         self._has_unconfirmed_progress |= self._progress_at < inf
@@ -189,6 +189,8 @@ class Worker:
 
         demand, is_hung = self._demand(), self._sent_at - self._advanced_at >= self.lease_seconds
         condition = StopCondition(self._state() is State.STOPPING, is_hung, is_denied=self._error is not None)
+        # Only a waiting request can be replaced. One that asks for nothing must not delay the next by a round trip.
+        may_wait |= not (demand or is_retry)
         return {
             "worker": self._name,
             "seq": self._seq,
@@ -257,6 +259,8 @@ class Worker:
         if self._lease_end or not self._batches:
             self._lease_end = self._sent_at + response["waited_ms"] / 1000 + self.lease_seconds
         self._has_unconfirmed_progress = False
+        # A crash repeats no idle time, so the wait for a slow response must not block its batches.
+        self._progress_at += now - self._advanced_at
         self.call_deadline = min(self._lease_end, self._progress_at + _times.CONSUMER_SECONDS)
 
         for ack in request["acks"]:
