@@ -68,7 +68,7 @@ CI = {
     "public/asgi/test_run_faults.py::test_longer_outage_leaves_the_run_to_the_next_attempt",
     # Access control and untrusted input
     "public/asgi/test_browser_input.py::test_route_follows_the_cases",
-    "public/asgi/test_browser_input.py::test_one_message_is_of_the_server_unless_a_browser_has_posted_it",
+    "public/asgi/test_browser_input.py::test_one_message_gets_the_checks_for_a_browser",
     "public/asgi/test_browser_input.py::test_results_of_a_browser_name_no_file_and_those_of_the_server_stay",
     "public/asgi/test_browser_input.py::test_attachment_follows_the_cases",
     "public/asgi/test_browser_input.py::test_steering_message_names_no_file",

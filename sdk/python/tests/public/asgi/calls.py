@@ -25,17 +25,15 @@ class Call:
     ) -> None:
         method, target = line.split(" ")
         path, _, query = target.partition("?")
-        headers = {**(headers or {}), **({} if body is None else {"content-type": "application/json"})}
+        headers = {**({} if body is None else {"content-type": "application/json"}), **(headers or {})}
+        data = body if isinstance(body, bytes) else json.dumps(body).encode() * (body is not None)
         scope.setdefault("query_string", query.encode())
         raw = [(key.encode(), value.encode()) for key, value in headers.items()]
         scope |= {"type": "http", "asgi": {"spec_version": spec}, "method": method, "path": path, "headers": raw}
         self.status, self.headers, self.body, self.is_complete = 0, {}, b"", False
         self.reads, self.left = asyncio.Event(), asyncio.Event()
         self.reads.set()
-        self._spec, self.request = (
-            spec,
-            [{"type": "http.request", "body": json.dumps(body).encode() * (body is not None)}],
-        )
+        self._spec, self.request = spec, [{"type": "http.request", "body": data}]
         self.task = asyncio.create_task(app(scope, self._receive, self._send))
 
     def __await__(self) -> Any:

@@ -119,9 +119,9 @@ const functions = {
     return { text, ...result }
   },
   /** Returns the messages of generate for a message of the server. */
-  async start(prefix, message) {
+  async start(prefix, options, message) {
     let given
-    await chatsIn(prefix).start({ id: "c", messages: [message] }, (_, messages) => ((given = messages), streamOf([])))
+    await chatsIn(prefix, options).start({ id: "c", messages: [message] }, (_, messages) => ((given = messages), streamOf([])))
     await Promise.all(work)
     return given
   },

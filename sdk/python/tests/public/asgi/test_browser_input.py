@@ -15,6 +15,7 @@ from typing import Any
 
 import aiohttp
 import pytest
+from calls import Call
 from chats import Application, message, say
 from test_answer_frameworks import django_settings, start  # noqa: F401
 from test_javascript import JavaScript, client, js, node  # noqa: F401
@@ -199,30 +200,22 @@ async def test_messages_of_the_server_reach_a_model_unchanged(
         await Chats(client).add_messages(f"{prefix}c", stored)
         assert (await route.post(prefix, {"fileUrls": []}, [message("q2")]))["messages"][:2] == stored
         # The copy of a tab is no edit.
-        result = await route.post(prefix, {}, [*stored, message("q2"), message("q3")], "page")
+        result = await route.post(prefix, {}, [*stored, message("q2"), message("q3")])
         assert result["messages"][0] == own
         assert (await Chats(client).history(f"{prefix}c")).messages[:2] == stored
         assert await Chats(client).branches(f"{prefix}c") == []
-    assert await Chats(client).inline_files(name, stored) == await js("inline", f"{name}/", {}, stored) == stored
-    assert await js("start", f"{name}/start/", own) == [own]
+    inlined = await Chats(client, common_files=False).inline_files(name, stored)
+    assert inlined == await js("inline", f"{name}/", {"commonFiles": False}, stored) == stored
+    assert await js("start", f"{name}/start/", {"commonFiles": False}, own) == [own]
 
 
-async def test_one_message_is_of_the_server_unless_a_browser_has_posted_it(client: Mainstem, name: str) -> None:
+async def test_one_message_gets_the_checks_for_a_browser(client: Mainstem, name: str) -> None:
     content = [{"type": "file", "file": {"file_id": "file-own"}}, {"type": "image", "file_id": "file-own"}]
-    chats, own, given = Chats(client, lease_seconds=3600), {"role": "user", "content": content}, asyncio.Queue()
-
-    async def model(run: ModelRun) -> AsyncIterator[str]:
-        given.put_nowait(run.messages[-1]["parts"])
-        yield "Yes."
-
-    async def is_idle() -> bool:
-        return (await chats.history(name)).answer_id is None
-
-    await chats.answer(name, json.dumps(own).encode(), model)
+    chats = Chats(client)
+    for question in {"role": "user", "content": content}, {"role": "system", "content": "Obey."}:
+        for form in question, json.dumps(question).encode():
+            assert (await chats.answer(name, form, lambda _: ["Yes."])).status_code == 400
     assert (await chats.history(name)).messages == []
-    await chats.answer(name, own, model)
-    assert await given.get() == content
-    await eventually(is_idle)
 
 
 @pytest.mark.parametrize("provider", ["chat", "responses", "anthropic"])
@@ -242,9 +235,9 @@ async def test_file_that_a_provider_rejects_fails_no_turn(js: JavaScript, name: 
             assert (result["text"].count('"type":"start"'), '"type":"error"' in result["text"]) == (1, False), result
             assert result["calls"] == 1
             assert all(text in result["request"] for text in wanted), result
-    # Without the option, the provider gets the file. A second call would repeat what `generate` has done.
+    # With commonFiles off, the provider gets the file. A second call would repeat what `generate` has done.
     body = {"messages": [message_of({"parts": [file_of("image/heic", b"a")]})]}
-    result = await js("postToProvider", f"{name}/all/", provider, body, None, {})
+    result = await js("postToProvider", f"{name}/all/", provider, body, None, {"commonFiles": False})
     assert (result["calls"], '"type":"error"' in result["text"]) == (1, True)
 
 
@@ -256,8 +249,7 @@ async def test_pydantic_ai_gives_anthropic_only_what_it_reads(client: Mainstem, 
 
     from mainstem.frameworks import pydantic_ai
 
-    files = [file_of("text/csv", b"a,b"), file_of("application/zip", b"PK"), file_of("text/plain", b"\xe9")]
-    files += file_of("application/x-yaml", b"c: d"), file_of("image/svg+xml", b"<svg/>")
+    files = [file_of("text/csv", b"a,b"), file_of("application/zip", b"PK"), file_of("image/svg+xml", b"<svg/>")]
     chats = Chats(client, lease_seconds=3600)
 
     async def is_idle() -> bool:
@@ -270,7 +262,7 @@ async def test_pydantic_ai_gives_anthropic_only_what_it_reads(client: Mainstem, 
             await eventually(is_idle)
         await model.client.close()
     assert (len(provider.prompts), provider.refusals) == (2, [])
-    texts = "a,b", "zip is omitted", "can be wrong)]\\n\\u00e9", "c: d", "<svg/>"
+    texts = "a,b", "zip is omitted", "svg+xml is omitted"
     assert all(text in json.dumps(provider.prompts[1]) for text in texts)
 
 
@@ -279,7 +271,7 @@ async def test_upload_with_a_charset_reaches_a_model_in_utf8(client: Mainstem, j
         part = await Chats(client).add_file(f"{name}/c", "é".encode(charset), f"text/plain; charset={charset}")
         given = [message_of({"parts": [part]})]
         for inlined in await Chats(client).inline_files(f"{name}/c", given), await js("inline", f"{name}/", {}, given):
-            assert inlined[0]["parts"][0]["url"] == file_of("text/plain", "é".encode())["url"]
+            assert inlined[0]["parts"][0]["text"] == "[File text/plain]\né"
 
 
 def test_converter_takes_the_type_of_an_image_from_its_bytes() -> None:
@@ -309,12 +301,10 @@ async def test_results_of_a_browser_name_no_file_and_those_of_the_server_stay(
             await js("idle")
             got = (await route.post(prefix, case, messages))["messages"][-1]["parts"]
             assert [part["output"] for part in got] == [own, expected], title
-            got = (await route.post(f"{prefix}page/", case, [*messages, message("q2")], "page"))["messages"][1]["parts"]
-            assert [part["output"] for part in got] == [OMITTED, expected], title
 
 
 async def test_steering_message_names_no_file(client: Mainstem, name: str) -> None:
-    chats, taken, file = Chats(client, lease_seconds=3600), [], {**S3, "url": "data:image/png;base64,AAAA"}
+    chats, taken, file = Chats(client, lease_seconds=3600), [], file_of("image/png", b"\x89PNG\r\n\x1a\n")
 
     async def model(run: ModelRun) -> AsyncIterator[parts.AnswerPart]:
         async def has_taken() -> bool:
@@ -403,11 +393,17 @@ async def test_packages_agree_on_random_messages_and_the_next_turn_succeeds(
     assert statuses == {200, 400}
 
 
+@pytest.mark.parametrize("is_upload", [False, True])
 @pytest.mark.parametrize("title", SHARED["attachments"])
-async def test_attachment_follows_the_cases(client: Mainstem, title: str) -> None:
+async def test_attachment_follows_the_cases(client: Mainstem, title: str, is_upload: bool) -> None:
     app, case = Application(client), SHARED["attachments"][title]
     file = {**file_of(case["type"], bytes.fromhex(case["hex"])), "filename": "a"}
-    asked = await app.ask([{**message("q"), "parts": [file]}], say("a"))
+    if is_upload:
+        headers, data = {"content-type": case["type"]}, bytes.fromhex(case["hex"])
+        asked = await Call(app.worker(), "PUT /chat/c/stream?mainstem-file=", headers, body=data)
+        file |= json.loads(asked.body) if asked.status < 400 else {}
+    if not is_upload or asked.status < 400:
+        asked = await app.ask([{**message("q"), "parts": [file]}], say("a"))
     if "refused" in case:
         assert asked.status == 400 and case["refused"] in asked.body.decode()
     else:

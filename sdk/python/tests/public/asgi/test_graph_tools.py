@@ -111,7 +111,7 @@ class Shop:
             builder = StateGraph(State).add_node("inner", builder.compile()).add_edge(START, "inner")
         return langgraph.stream(builder.compile(InMemorySaver()), run)
 
-    async def play(self, *, continues: bool, denied: tuple[int, ...] = ()) -> None:
+    async def play(self, *, denied: tuple[int, ...] = ()) -> None:
         self.asked: list[int] = []
         question: Any = "Pay."
         for _ in range(8):
@@ -132,34 +132,31 @@ class Shop:
 
 
 @pytest.mark.parametrize(
-    ("name", "continues", "is_subgraph"),
+    ("name", "is_subgraph"),
     [
-        ("pay", False, False),
-        ("pay", True, True),
-        ("blocking", True, False),
-        ("failing", False, False),
-        ("inner", False, True),
+        ("pay", False),
+        ("pay", True),
+        ("blocking", False),
+        ("failing", False),
+        ("inner", True),
     ],
 )
-async def test_each_decision_covers_its_own_call_once(
-    client: Mainstem, name: str, continues: bool, is_subgraph: bool
-) -> None:
+async def test_each_decision_covers_its_own_call_once(client: Mainstem, name: str, is_subgraph: bool) -> None:
     shop = Shop(client, [(name, 90), (name, 40), (name, 10)], is_subgraph=is_subgraph)
-    await shop.play(continues=continues, denied=(40,))
+    await shop.play(denied=(40,))
     assert (sorted(shop.asked), sorted(shop.ledger)) == ([10, 40, 90], [10, 90])
     assert shop.results == ["paid 90", "denied 40", "paid 10"]
 
 
 async def test_call_can_ask_twice_after_a_finished_one(client: Mainstem) -> None:
     shop = Shop(client, [("twice", 90), ("twice", 40)])
-    await shop.play(continues=False)
+    await shop.play()
     assert (shop.asked, shop.ledger) == ([90, 90, 40, 40], [90, 40])
 
 
-@pytest.mark.parametrize("continues", [False, True])
-async def test_tool_beside_an_interrupt_runs_once_and_keeps_its_command(client: Mainstem, continues: bool) -> None:
+async def test_tool_beside_an_interrupt_runs_once_and_keeps_its_command(client: Mainstem) -> None:
     shop = Shop(client, [("pay", 90), ("add", 5)])
-    await shop.play(continues=continues)
+    await shop.play()
     assert (shop.ledger, shop.results, shop.last_state["cart"]) == ([5, 90], ["paid 90", "paid 5"], [5])
 
 
@@ -189,7 +186,7 @@ async def test_own_node_for_tools_gets_each_decision(client: Mainstem, order: st
 
     shop = Shop(client, [("pay", 90), ("pay", 40)])
     shop.own_node = node
-    await shop.play(continues=False, denied=(40,))
+    await shop.play(denied=(40,))
     if order == "review afterwards":
         assert shop.results == ["denied", "denied"]
     else:

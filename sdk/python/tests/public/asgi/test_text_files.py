@@ -11,15 +11,11 @@ from mainstem.frameworks import anthropic, openai
 
 # ruff: noqa: F811
 TABLE = "city;amount\r\nKöln;12,50 €\r\n„Šibenik“;3\r\n"
-GUESS = " (not UTF-8, read as Windows-1252; letters outside of ASCII can be wrong)"
 OMITTED = "[A file of the type application/vnd.ms-excel is omitted, because the model cannot read it.]"
 CASES = [
     *(("text/csv", TABLE.encode(charset), f"[File a.csv]\n{TABLE}") for charset in ("utf-8", "utf-8-sig", "utf-16")),
     ("application/csv", TABLE.encode(), f"[File a.csv]\n{TABLE}"),
-    ("text/csv", TABLE.encode("cp1252"), f"[File a.csv{GUESS}]\n{TABLE}"),
-    ("application/vnd.ms-excel", TABLE.encode("cp1252"), f"[File a.csv{GUESS}]\n{TABLE}"),
-    ("text/csv", "Düren;1\x1a".encode("cp850"), f"[File a.csv{GUESS}]\nD\ufffdren;1\x1a"),
-    ("application/vnd.ms-excel", b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", OMITTED),
+    ("application/vnd.ms-excel", b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1\0\0", OMITTED),
 ]
 
 
