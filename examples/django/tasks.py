@@ -21,9 +21,4 @@ def start_runs(**_: object) -> None:
 
 mainstem = Mainstem(os.environ["DS_URL"].split(","), token=os.environ.get("DS_TOKEN"))
 chats = Chats(mainstem)
-runs = Runs(
-    chats,
-    model,
-    folder="runs/chat/",
-    job=take_run.delay,
-)
+runs = Runs(chats, model, folder="runs/chat/", job=take_run.delay)

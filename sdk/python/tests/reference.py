@@ -2,6 +2,8 @@
 
 A page decides the order of its entries. An entry begins with a heading such as "### `Chats.answer`", and ends at the
 next heading of this or a higher level. This script replaces the text of each entry, and keeps the rest of the page.
+An option gets a row with its first paragraph, or its whole text if the entry has a heading such as "#### `data`". A
+minor name needs only a row "| `Chats.rename` |" in a table with the columns "name" and "summary".
 
 A docstring is Markdown, with links that are relative to docs/. Its last section, "Args:", describes each option, that
 is, each parameter that has a default or is keyword-only. To share a description, write "As in [`other`](#other)."
@@ -12,7 +14,6 @@ Griffe reads the source without importing it, so the script loads no agent frame
 import inspect
 import re
 import sys
-from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -24,6 +25,8 @@ DOCS = Path(__file__).parents[3] / "docs"
 PAGES = ["python.md", "python-chats.md"]
 
 ENTRY = re.compile(r"^### `([\w.]+)`\n.*?(?=^###? |\Z)", re.MULTILINE | re.DOTALL)
+INDEX = re.compile(r"^\| name \| summary \|\n\|---\|---\|\n((?:\|.*\n)+)", re.MULTILINE)
+ROW = re.compile(r"^\| `([\w.]+)", re.MULTILINE)
 SHARED = re.compile(r"As in (\[`[\w.]+`\]\(#\w+\))\.")
 SAMPLE_COLUMNS = 88
 # A private alias appears as its definition, except for these, whose definitions would not help a reader.
@@ -47,6 +50,12 @@ class Option:
     default: str
     text: str
 
+    @property
+    def label(self) -> str:
+        """The signature has the default, but not the choices."""
+        choices = re.findall(r'"[\w-]+"', self.type)
+        return f"`{self.name}`" + (f": {', '.join(f'`{choice}`' for choice in choices)}" if choices else "")
+
 
 class Reference:
     def __init__(self) -> None:
@@ -61,7 +70,8 @@ class Reference:
 
     @property
     def _headings(self) -> set[str]:
-        return {name for text in self.pages.values() for name in ENTRY.findall(text)}
+        text = "\n".join(self.pages.values())
+        return {*ENTRY.findall(text), *ROW.findall("".join(INDEX.findall(text)))}
 
     def _check_names(self) -> None:
         headings = self._headings
@@ -77,15 +87,26 @@ class Reference:
                 raise IncompleteError(f'{name} has no entry. Add the line "### `{name}`" to one of {PAGES}.')
 
     def _page(self, text: str) -> str:
-        options = [option for name in ENTRY.findall(text) for option in self._options(self.names[name])]
-        counts = Counter(option.name for option in options if not SHARED.fullmatch(option.text))
+        def entry(old: re.Match[str]) -> str:
+            return "".join(f"{block}\n\n" for block in self._entry(old[1], old[0]) if block)
 
-        def replace(entry: re.Match[str]) -> str:
-            return "".join(f"{block}\n\n" for block in self._entry(entry[1], entry[0], counts) if block)
+        def index(old: re.Match[str]) -> str:
+            return table_of(("name", "summary"), [self._row(name) for name in ROW.findall(old[1])]) + "\n"
 
-        return ENTRY.sub(replace, text).rstrip() + "\n"
+        return INDEX.sub(index, ENTRY.sub(entry, text)).rstrip() + "\n"
 
-    def _entry(self, name: str, old: str, counts: Counter[str]) -> Iterator[str]:
+    def _row(self, name: str) -> tuple[str, str]:
+        one = self.names[name]
+        summary = summary_of(sections_of(one)[0])
+        if is_called(one):
+            name += f"({', '.join(word.partition(': ')[0] for word in self._words(one))})"
+        elif isinstance(one, griffe.Attribute):
+            summary += f" {self._declaration(one)}"
+        elif fields := [f"`{field.name}`" for field in fields_of(one)]:
+            summary += f" Fields: {', '.join(fields)}."
+        return f"`{name}`", summary
+
+    def _entry(self, name: str, old: str) -> Iterator[str]:
         one = self.names[name]
         options = self._options(one)
         yield f"### `{name}`"
@@ -96,14 +117,13 @@ class Reference:
         if name == "MainstemError":
             yield self._errors()
         yield from shared_options(options)
-        for option in options:
-            if not SHARED.fullmatch(option.text):
-                # A heading stays when another entry gets an option of this name, because links point to it.
-                kept = re.search(f"^#### `{option.name}`.*", old, re.MULTILINE)
-                owner = f" of `{one.name}`" if counts[option.name] > 1 else ""
-                yield kept[0] if kept else f"#### `{option.name}`{owner}"
-                yield f"Type: `{option.type}`. " + (f"Default: `{option.default}`." if option.default else "Required.")
-                yield option.text
+        own = [option for option in options if not SHARED.fullmatch(option.text)]
+        headings = {match[1]: match[0] for match in re.finditer(r"^#### `(\w+)`.*", old, re.MULTILINE)}
+        if rows := [(option.label, summary_of(option.text)) for option in own if option.name not in headings]:
+            yield table_of(("option", "meaning"), rows)
+        for option in own:
+            if option.name in headings:
+                yield from (headings[option.name], option.text)
 
     def _declaration(self, one: griffe.Object) -> str:
         if isinstance(one, griffe.Attribute):
@@ -114,8 +134,8 @@ class Reference:
         signatures = map(self._signature, overloads) if overloads else [self._signature(one)]
         return "\n".join(["```py", *signatures, "```"])
 
-    def _signature(self, one: griffe.Object) -> str:
-        """Omits the types of the options, which follow in the entry."""
+    def _words(self, one: griffe.Object) -> list[str]:
+        """Returns the parameters of a signature, without the types of the options."""
         words: list[str] = []
         for parameter in self._parameters(one):
             if parameter.kind is griffe.ParameterKind.keyword_only and "*" not in words:
@@ -124,7 +144,10 @@ class Reference:
                 words.append(parameter.name + (f"={self._code(parameter.default)}" if parameter.default else ""))
             else:
                 words.append(f"{stars_of(parameter)}{parameter.name}: {self._code(parameter.annotation)}")
-        start, end = f"class {one.name}(", ")"
+        return words
+
+    def _signature(self, one: griffe.Object) -> str:
+        words, start, end = self._words(one), f"class {one.name}(", ")"
         if isinstance(one, griffe.Function):
             start = f"{'async ' if 'async' in one.labels else ''}def {one.name}("
             end = f") -> {self._code(one.returns)}"
@@ -164,11 +187,8 @@ class Reference:
     def _fields(self, name: str) -> str:
         items, headings = [], self._headings
         one = self.names[name]
-        assert isinstance(one, griffe.Class)
-        bases = [*reversed(one.mro()), one]
-        members = [member for base in bases for member in base.members.values()]
-        for field in (member for member in members if isinstance(member, griffe.Attribute)):
-            if field.name.startswith("_") or f"{name}.{field.name}" in headings:
+        for field in fields_of(one):
+            if f"{name}.{field.name}" in headings:
                 continue
             if not field.annotation:
                 raise IncompleteError(f"{name}.{field.name} has no type. Annotate it.")
@@ -211,6 +231,12 @@ def public_names(module: griffe.Object | griffe.Alias) -> Iterator[tuple[str, gr
     for name, member in module.members.items():
         if not name.startswith("_") and not member.is_alias and member.is_module:
             yield from public_names(member)
+
+
+def fields_of(one: griffe.Object) -> list[griffe.Attribute]:
+    assert isinstance(one, griffe.Class)
+    members = [member for base in [*reversed(one.mro()), one] for member in base.members.values()]
+    return [member for member in members if isinstance(member, griffe.Attribute) and not member.name.startswith("_")]
 
 
 def needs_entry(one: griffe.Object) -> bool:
@@ -271,6 +297,15 @@ def wrapped(parameters: list[str]) -> list[str]:
         else:
             lines.append(f"    {parameter},")
     return lines
+
+
+def summary_of(text: str) -> str:
+    return " ".join(text.partition("\n\n")[0].split())
+
+
+def table_of(head: tuple[str, str], rows: list[tuple[str, str]]) -> str:
+    first, *rest = ("| " + " | ".join(cell.replace("|", "\\|") for cell in row) + " |" for row in [head, *rows])
+    return "\n".join([first, "|---|---|", *rest])
 
 
 def item_of(text: str) -> str:

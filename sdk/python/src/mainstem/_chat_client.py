@@ -262,7 +262,7 @@ class Chats:
         Args:
             limit: How many user messages the page has, each with its answer.
             before: Selects an older page. Pass the field `before` of the page that you have.
-            branch: Reads another [branch](#chatsbranches) of the chat, without making it the current one.
+            branch: Reads another branch of the chat, without making it the current one.
         """
         size = self._options.max_context_bytes
         page, _ = await impatiently(history.read_page(self._chat(chat), before or branch, limit, size=size))
@@ -309,9 +309,7 @@ class Chats:
         await impatiently(one.change(lambda log: history.add_messages(one, log, checked)))
 
     async def delete_messages(self, chat: str, ids: Iterable[str]) -> None:
-        """Hides the messages with these IDs in all branches.
-
-        Their bytes stay in the store until the chat is deleted.
+        """Hides the messages with these IDs in all branches. Their bytes stay in the store until the chat is deleted.
 
         ```python
         await chats.delete_messages(name, [message["id"]])

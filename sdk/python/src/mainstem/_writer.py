@@ -223,7 +223,7 @@ class Writer:
         outcome = await writer.pipe(model())
         ```
 
-        If another client [stops](#mainstemstop) the stream, `pipe` cancels the source within two seconds, and
+        If another client stops the stream, `pipe` cancels the source within two seconds, and
         returns `"stopped"`. If the source raises an exception, `pipe` ends the stream with the will and re-raises it.
         If the lease has expired, it raises `LeaseExpiredError`.
 

@@ -140,7 +140,7 @@ class ApprovalRequest:
     """Asks the user whether a call may run.
 
     End the answer after it. When the user decides, your model is called again, and finds the decision with
-    [`decisions_of`](#partsdecisions_of).
+    `decisions_of`.
 
     ```python
     yield parts.ApprovalRequest("c1", details={"euros": 90})
