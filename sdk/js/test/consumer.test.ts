@@ -1,7 +1,7 @@
 // The fetch loop against scripted responses. test/apps has the tests with real nodes that all languages share.
 import assert from "node:assert/strict"
-import { it, mock } from "node:test"
-import { setTimeout as sleep } from "node:timers/promises"
+import { it } from "node:test"
+import { setImmediate, setTimeout as sleep } from "node:timers/promises"
 import { format } from "node:util"
 import type { Ack } from "../src/consumer/batch.ts"
 import { type Consumer, report } from "../src/consumer/handler.ts"
@@ -99,30 +99,43 @@ for (const status of [403, 404, 405]) {
   })
 }
 
-it("a consumer asks for more streams in each fetch, although each is slow", { timeout: 30_000 }, async () => {
-  // The clock moves only during a fetch, so a busy machine cannot change the result.
-  const [stop, demands] = [new AbortController(), [] as number[]]
-  let [now, lease] = [performance.now(), 0]
-  const clock = mock.method(performance, "now", () => now)
-  setTimes({ lingerMs: 0 })
-  const fetch = async (url: unknown, init?: RequestInit) => {
-    if (!String(url).endsWith("/fetch")) return Response.json({})
-    const { max_streams: length } = JSON.parse(init!.body as string) as Fetch
-    if (demands.push(length) === 5) stop.abort()
-    await sleep(1)
-    now += 300
-    const streams = Array.from({ length }, () => ({ ...grant, attempt: 1, lease: ++lease, stream: `s${lease}` }))
-    return Response.json({ streams, revoked: [], more: true, lease_ttl_ms: 600_000, waited_ms: 0 })
+for (const fetchMs of [100, 250, 300, 2000]) {
+  for (const callMs of [1, 20]) {
+    it(`a consumer keeps up if a fetch takes ${fetchMs} ms and a call ${callMs} ms`, { timeout: 60_000 }, async (t) => {
+      // The time is virtual, so a busy machine cannot change the result.
+      let now = 0
+      t.mock.timers.enable({ apis: ["setTimeout"] })
+      Object.defineProperty(performance, "now", { value: () => now, configurable: true })
+      t.after(() => Reflect.deleteProperty(performance, "now"))
+      const wait = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
+
+      const [count, concurrency, stop] = [2000, 16, new AbortController()]
+      const waiting = Array.from({ length: count }, (_, i) => `s${i}`)
+      let [lease, calls, endedAt] = [0, 0, 0]
+      const fetch = async (url: unknown, init?: RequestInit) => {
+        if (!String(url).endsWith("/fetch")) return Response.json({})
+        const { max_streams, acks } = JSON.parse(init!.body as string) as Fetch
+        await wait(fetchMs)
+        waiting.push(...acks.filter((ack) => !ack.keep && !ack.next_index).map(({ stream }) => stream))
+        const streams = waiting.splice(0, max_streams).map((stream) => ({ ...grant, attempt: 1, lease: ++lease, stream }))
+        return Response.json({ streams, revoked: [], more: waiting.length > 0, lease_ttl_ms: 600_000, waited_ms: 0 })
+      }
+      const handler = () => wait(callMs).then(() => ++calls === count && stop.abort())
+      // The handlers' own time, and the round trips in which the prefetch grows.
+      const limitMs = (count * callMs) / concurrency + 15 * fetchMs
+      const consumed = new Mainstem({ url: "http://127.0.0.1:1", fetch })
+        .consume("c", "*", handler, { concurrency, shared: true, signal: stop.signal })
+        .finally(() => (endedAt = now))
+      while (!endedAt) {
+        await setImmediate()
+        if (++now === limitMs) stop.abort()
+        t.mock.timers.tick(1)
+      }
+      await consumed
+      assert.equal(calls, count)
+    })
   }
-  const options = { concurrency: 2, shared: true, signal: stop.signal }
-  await new Mainstem({ url: "http://127.0.0.1:1", fetch })
-    .consume("c", "*", () => sleep(1), options)
-    .finally(() => clock.mock.restore())
-  assert.ok(
-    demands.slice(1, 5).every((demand, i) => demand > demands[i]!),
-    demands.join(),
-  )
-})
+}
 
 it("an idle consumer stops while no node responds", { timeout: 30_000 }, async () => {
   setTimes({ patienceMs: 10 })

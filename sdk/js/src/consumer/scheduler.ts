@@ -14,6 +14,7 @@ export class Scheduler {
   #running = 0
   // When the recent fast, successful batches ended.
   #successes: number[] = []
+  #askedAt = 0
 
   constructor(slots: Slots) {
     this.#slots = slots
@@ -23,9 +24,13 @@ export class Scheduler {
     return this.queued.size + this.#running
   }
 
-  /** Returns the number of leases to ask for: the free slots, plus a prefetch that grows with the throughput. */
+  /**
+   * Returns the number of leases to ask for: the free slots, plus a prefetch that grows with the throughput. The
+   * prefetch must last for a round trip, so it counts at least the successes since the last request.
+   */
   demand(now: number): number {
-    this.#successes = this.#successes.filter((at) => now - at < times.momentMs)
+    this.#successes = this.#successes.filter((at) => at >= Math.min(now - times.momentMs, this.#askedAt))
+    this.#askedAt = now
     let messages = 0
     for (const { grant } of this.queued.keys()) messages += grant.messages?.length ?? 0
     const prefetch = messages < messagesMax ? 2 * this.#successes.length : 0

@@ -170,7 +170,7 @@ export class Worker implements Owner {
 
   async #loop(): Promise<void> {
     for (let failures = 0, mayWait = false; ;) {
-      const request = this.#nextRequest(mayWait)
+      const request = this.#nextRequest(mayWait, failures > 0)
       const isLast = this.#state === "leaving"
       let response: FetchResponse | "replaced"
       try {
@@ -204,7 +204,7 @@ export class Worker implements Owner {
     }
   }
 
-  #nextRequest(mayWait: boolean): FetchRequest {
+  #nextRequest(mayWait: boolean, isRetry: boolean): FetchRequest {
     const now = performance.now()
     const batches = [...this.#held.values()]
     const acks = batches.filter((batch) => batch.hasEnded || !batch.isRevoked).map((batch) => batch.ack())
@@ -222,7 +222,8 @@ export class Worker implements Owner {
       max_streams,
       max_messages: this.#consumer.pace.limit(this.#consumer.callSize),
       whole_appends: this.policy.finishesAppends,
-      wait_ms: mayWait ? this.#waitMs(acks, max_streams) : 0,
+      // Only a waiting request can be replaced. One that asks for nothing must not delay the next by a round trip.
+      wait_ms: mayWait || (!max_streams && !isRetry) ? this.#waitMs(acks, max_streams) : 0,
       stop: this.#isStopRequested && this.policy.mayHandOver(condition),
       ...this.policy.fields,
     }
