@@ -117,7 +117,9 @@ for (const fetchMs of [100, 250, 300, 2000]) {
         const { max_streams, acks } = JSON.parse(init!.body as string) as Fetch
         await wait(fetchMs)
         waiting.push(...acks.filter((ack) => !ack.keep && !ack.next_index).map(({ stream }) => stream))
-        const streams = waiting.splice(0, max_streams).map((stream) => ({ ...grant, attempt: 1, lease: ++lease, stream }))
+        const streams = waiting
+          .splice(0, max_streams)
+          .map((stream) => ({ ...grant, attempt: 1, lease: ++lease, stream }))
         return Response.json({ streams, revoked: [], more: waiting.length > 0, lease_ttl_ms: 600_000, waited_ms: 0 })
       }
       const handler = () => wait(callMs).then(() => ++calls === count && stop.abort())

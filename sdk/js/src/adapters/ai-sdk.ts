@@ -123,7 +123,7 @@ export interface RequestOptions<D = unknown> {
   /**
    * Replaces the option of the chats for this request.
    *
-   * @defaultValue the [`overlap`](#overlap) of the chats.
+   * @defaultValue the [`overlap`](#createchats) of the chats.
    */
   overlap?: Overlap | undefined
   /**
@@ -211,10 +211,7 @@ export interface Chats {
   ) => Promise<Response>
   /**
    * Starts an answer like `chats.answer`, but returns the name of its stream as soon as this stream exists.
-   * Use it if no browser waits for a response, or if your clients read the stream themselves. It takes the
-   * messages as your server's own, and
-   * [does not check their files](chat-routes.md#user-message-parts). Pass the body of a browser to
-   * `chats.answer`.
+   * Use it if no browser waits for a response, or if your clients read the stream themselves.
    */
   start: <M extends UIMessage = UIMessage, D = unknown>(
     chat: ChatRequest<M>,
@@ -258,12 +255,13 @@ export interface Chats {
   lastAnswer: (chatId: string) => Promise<string | undefined>
   /**
    * Returns the last turns of a chat. The messages omit an answer that is still running. With
-   * [`maxContextBytes`](#maxcontextbytes), a page can have fewer turns than you ask for.
+   * [`maxContextBytes`](#createchats), a page can have fewer turns than you ask for.
    */
   history: <M extends UIMessage = UIMessage>(chatId: string, options?: PageOptions) => Promise<HistoryPage<M>>
   /**
-   * Returns the other branches of a chat. The branch that the user has left last comes first. This sample
-   * reads the branch from before an edit, and switches back to it:
+   * Returns the other branches of a chat. The branch that the user has left last comes first.
+   *
+   * This sample reads the branch from before an edit, and switches back to it:
    *
    * ```ts
    * const [branch] = await chats.branches(id)
@@ -316,7 +314,7 @@ export interface Chats {
   readFile: (chatId: string, url: string) => Promise<Blob | undefined>
   /**
    * Returns the same messages with data URLs in place of the references, within
-   * [`maxContextFileBytes`](#maxcontextfilebytes). Use it before you pass a history to a model yourself. It
+   * [`maxContextFileBytes`](#createchats). Use it before you pass a history to a model yourself. It
    * also omits [what no model gets](chat-routes.md#user-message-parts). The messages that
    * `generate` gets already have their files.
    */
@@ -358,7 +356,7 @@ export interface Chats {
     chatId: string,
     options?: {
       /**
-       * Also [erases](javascript.md#erase) the folder of the chat, so that its bytes leave all disks.
+       * Also [erases](javascript.md#change-and-delete) the folder of the chat, so that its bytes leave all disks.
        *
        * @defaultValue `false`.
        */
@@ -378,7 +376,7 @@ export interface Chats {
 export interface ChatHandler<R extends Request = Request, A extends unknown[] = []> {
   (request: R, ...more: A): Promise<Response>
   /**
-   * Makes this server continue the runs of others, like [`runs.start`](#runsstart). The first request does
+   * Makes this server continue the runs of others, like [`runs.start`](#the-runs). The first request does
    * so too, but a new server may wait long for one. It does nothing during `next build`, or with `serverless`.
    */
   start: () => Promise<void>
@@ -418,7 +416,7 @@ interface Linked {
  * })
  * ```
  *
- * At SIGTERM or SIGINT, the handler first [hands over](#runshandover) its runs, and
+ * At SIGTERM or SIGINT, the handler first [hands over](#the-runs) its runs, and
  * [your listeners get the signal after that](guides/deploys.md#signals-in-javascript).
  *
  * With `NODE_ENV=development`, a reloaded module replaces the handler, but a change of the option `runs` needs
@@ -465,7 +463,7 @@ export function createChatHandler<T extends ToolSet = ToolSet, R extends Request
 
 /**
  * Returns runs that another server continues after a crash or a hand-over. `generate` answers in each
- * attempt. Your route calls [`runs.handle`](#runshandle) of the result. The `prefix` of the chats must
+ * attempt. Your route calls [`runs.handle`](#the-runs) of the result. The `prefix` of the chats must
  * cover all users, such as `"users/"`: a server continues only the runs below it.
  *
  * `runs.handle` and all later attempts use the client and the options of these chats. The token of this
@@ -591,7 +589,7 @@ function answersOf(scope: ChatScope, methods: Chats, generate: GenerateRun, atte
       return answer(scope, chat, answerer, { overlap, data })
     },
     async start(chat: ChatRequest, { overlap, data }: RequestOptions = {}) {
-      const run = await startRun(scope, chat, answerer, { overlap, data, storedOnly: true, isOwn: true })
+      const run = await startRun(scope, chat, answerer, { overlap, data, storedOnly: true })
       const conflict = conflictOf(run)
       if (conflict) throw new ConflictError(conflict)
       return run.name

@@ -338,10 +338,9 @@ export class Log {
     if (!hasLost && !(error instanceof NotFoundError)) throw error
   }
 
-  async #send(method: string, body: string, headers: Record<string, string>): Promise<Response> {
+  #send(method: string, body: string, headers: Record<string, string>): Promise<Response> {
     const init = { method, body, headers: { "Content-Type": "application/json", ...headers } }
-    const response = await this.#mainstem.fetch(this.#mainstem.url(this.#name), init)
-    return response
+    return this.#mainstem.fetch(this.#mainstem.url(this.#name), init)
   }
 
   // A repetition after a lost response is refused like the append of a rival. The state entry shows which it was.

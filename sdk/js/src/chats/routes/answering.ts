@@ -29,8 +29,6 @@ interface StartOptions {
   data?: unknown
   storedOnly?: boolean
   respondsEarly?: boolean
-  /** The server has written the request, so the table of user messages does not apply. */
-  isOwn?: boolean
 }
 
 const reasons: Partial<Record<Refusal, Reason>> = {
@@ -50,7 +48,7 @@ export async function startRun(
   const { overlap = options.overlap ?? "replace", data } = more
   const { storedOnly = !!options.storedOnly, respondsEarly = false } = more
   checkOptions({ ...options, overlap })
-  const request = requestOf(body, options, more.isOwn)
+  const request = requestOf(body, options)
   const chat = scope.chat(request.id)
   const last = request.messages.at(-1)!
   checkMessageSize(last, options)

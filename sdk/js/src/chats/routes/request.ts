@@ -14,10 +14,10 @@ import { referToFiles } from "../format/file-parts.ts"
 import type { ChatsOptions } from "../format/options.ts"
 import { type ChatRequest, isNewUserMessage } from "../format/request.ts"
 import { permittedMessage } from "../format/input/permitted.ts"
-import { checkAnswerParts, checkJson, checkUserMessage } from "../format/input/user-message.ts"
+import { checkJson, checkUserMessage } from "../format/input/user-message.ts"
 import { idLengthMax } from "../log/log.ts"
 
-export function requestOf(chat: ChatRequest, options: ChatsOptions, isOwn = false): ChatRequest {
+export function requestOf(chat: ChatRequest, options: ChatsOptions): ChatRequest {
   const { messages, seen, mainstem } = (chat ?? {}) as Partial<ChatRequest>
   if (!areMessages(messages) || !messages.length) {
     throw new InvalidRequestError(
@@ -40,10 +40,6 @@ export function requestOf(chat: ChatRequest, options: ChatsOptions, isOwn = fals
     ...chat,
     messages: messages.map(referToFiles),
     seen: areTexts(seen) ? seen : undefined,
-  }
-  if (isOwn) {
-    checkAnswerParts(messages.at(-1)!)
-    return request
   }
   messages.forEach(checkJson)
   checkUserMessage(request.messages.at(-1)!, options, !isNewUserMessage(request))

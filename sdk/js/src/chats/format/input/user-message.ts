@@ -66,8 +66,8 @@ function checkInlineText({ url, mediaType }: Fields): void {
 }
 
 /** Throws if a user message has a part that only a model makes. */
-export function checkAnswerParts({ role, parts }: UIMessage): void {
-  if (role === "user" && parts.some((part) => "toolCallId" in part || answerParts.test(part.type))) {
+function checkAnswerParts({ parts }: UIMessage): void {
+  if (parts.some((part) => "toolCallId" in part || answerParts.test(part.type))) {
     throw new InvalidRequestError(
       "The user message has a part of an answer, such as a tool call. Send text, files and data.",
     )
