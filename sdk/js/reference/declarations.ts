@@ -18,11 +18,13 @@ export interface Declaration {
 
 const sources = join(import.meta.dirname, "../src")
 
-/** The functions and types that declare options which need no description. */
-const withoutOwnOptions = [
-  "MainstemPubSub.publish", // Only Mastra passes them.
-  "ClaudeSessionStore.listSubkeys", // Only the Claude Agent SDK passes them.
-  "Steering.steer", // The package passes them to the AI SDK.
+/** The classes and types whose members no page describes. */
+const opaque = [
+  "MainstemPubSub", // Only the framework calls the methods of these three.
+  "ClaudeSessionStore",
+  "OpenAISession",
+  "Steering", // The package calls the AI SDK's object.
+  "Prepared", // A program passes it on to the AI SDK.
 ]
 
 /** Returns the exports of all entry points, the types that they mention, and the members of both, by their key. */
@@ -52,7 +54,7 @@ export function readDeclarations(): Map<string, Declaration> {
     const general = overloads?.findLast(({ body }) => !body) ?? node
     found.set(key, { key, node, general, isExported: exported.includes(node), ...commentOf(node) })
     addMentioned(node)
-    if (withoutOwnOptions.includes(key)) return
+    if (opaque.includes(key)) return
     for (const member of membersOf(node).filter(isPublic)) add(member, `${key}.`)
   }
 

@@ -1,19 +1,18 @@
 // Renders docs/javascript.md and docs/javascript-chats.md from the doc comments.
 //
 // Each page has an outline in this folder, with its headings and the text that belongs to no single name. The headings
-// are not generated, because links and the messages of releases point at them. An outline has these placeholders:
+// are not generated, because links point at them. An outline has these placeholders:
 //
 //   {{entry Reader.page}}          the signature and the comment of a function, class or member
 //   {{option Reader.page.limit}}   the type, the default and the comment of an option
-//   {{list GoneError Reader.url}}  a list of these names with their comments
-//   {{members Batch}}              a list of the members that have no placeholder of their own
-//   {{types}}                      a list of the exported types of this page that have no placeholder
+//   {{table GoneError Reader.url}} a table of these names, with the first paragraph of each comment
+//   {{members Batch}}              such a table of the members that have no placeholder of their own
 //   {{version}}                    the version of the package
 import { readFileSync } from "node:fs"
 import ts from "typescript"
 import manifest from "../package.json" with { type: "json" }
 import { type Declaration, functionOf } from "./declarations.ts"
-import { alternativesOf, parameterNamesOf, print, signatureOf, typeParametersOf } from "./signatures.ts"
+import { alternativesOf, parameterNamesOf, print, signatureOf } from "./signatures.ts"
 
 export const docs = new URL("../../../docs/", import.meta.url)
 
@@ -31,7 +30,7 @@ export function renderPages(declarations: Map<string, Declaration>): Map<string,
 }
 
 class Renderer {
-  /** The keys that a placeholder names, or that a list has taken. */
+  /** The keys that a placeholder names, or that a table has taken. */
   readonly placed: Set<string>
   readonly #declarations: Map<string, Declaration>
 
@@ -56,14 +55,10 @@ class Renderer {
         return named.map((entry) => this.#entry(entry)).join("\n\n")
       case "option":
         return named.map((option) => this.#option(option)).join("\n\n")
-      case "list":
-        return this.#list(named)
+      case "table":
+        return tableOf(named)
       case "members":
-        return this.#list(keys.flatMap((owner) => this.#take((member) => ownerOf(member) === owner)))
-      case "types": {
-        const types = this.#take((type) => type.isExported && isType(type) && pageOf(type) === page)
-        return this.#list(types.sort((a, b) => (a.key < b.key ? -1 : 1)))
-      }
+        return tableOf(keys.flatMap((owner) => this.#take((member) => ownerOf(member) === owner)))
       case "version":
         return manifest.version
       default:
@@ -94,17 +89,6 @@ class Renderer {
     return `Type: ${this.#type(node)}. ${isOptional(node) ? `Default: ${defaultValue}` : "Required."}\n\n${text}`
   }
 
-  #list(declarations: Declaration[]): string {
-    const items = declarations.map(({ node, text, defaultValue }) => {
-      const method = ts.isClassElement(node) ? functionOf(node) : undefined
-      const name = node.name!.getText() + (method ? parameterNamesOf(method) : typeParametersOf(node))
-      const type = !method && alternativesOf(node).length > 0 ? ` (${this.#type(node)})` : ""
-      const item = `- **${code(isOptional(node) ? `${name}?` : name)}**${type}: ${text}${defaultValue ? ` Default: ${defaultValue}` : ""}`
-      return item.replace(/\n(?=.)/g, "\n  ")
-    })
-    return items.join("\n")
-  }
-
   #type(node: ts.Node): string {
     const alternatives = alternativesOf(node).map((type) => print(this.#resolve(type)))
     return code(alternatives.join(" | "))
@@ -117,6 +101,20 @@ class Renderer {
   }
 }
 
+function tableOf(declarations: Declaration[]): string {
+  const hasDefaults = declarations.some(({ defaultValue }) => defaultValue)
+  const rows = declarations.map(({ node, text, defaultValue }) => {
+    const call = hasDefaults || ts.isClassDeclaration(node) ? undefined : functionOf(node)
+    const name = code(node.name!.getText() + (call ? parameterNamesOf(call) : ""))
+    const summary = text.split("\n\n")[0]!.replaceAll("\n", " ")
+    return hasDefaults ? [name, defaultValue?.replace(/\.$/, "") ?? "required", summary] : [name, summary]
+  })
+  const head = hasDefaults ? "| option | default | description |\n|---|---|---|" : "| name | description |\n|---|---|"
+  return [head, ...rows.map((cells) => `| ${cells.map((cell) => cell.replaceAll("|", "\\|")).join(" | ")} |`)].join(
+    "\n",
+  )
+}
+
 function problemOf(declaration: Declaration, placed: Set<string>): string | undefined {
   const { key, node, isExported, text, defaultValue } = declaration
   const owner = ownerOf(declaration)
@@ -125,16 +123,13 @@ function problemOf(declaration: Declaration, placed: Set<string>): string | unde
   if (!text) return `${key} needs a doc comment.`
   const isOption = owner.endsWith("Options") || ts.isTypeLiteralNode(node.parent)
   if (isOption && isOptional(node) && !defaultValue) return `${key} needs a @defaultValue.`
-  return placed.has(key) ? undefined : `${key} is on no page. Add it to an outline in sdk/js/reference.`
+  // Types and the fields of results can be left to the reader's editor.
+  const needsPlace = isOption || !(isType(declaration) || (owner && !functionOf(node)))
+  return placed.has(key) || !needsPlace ? undefined : `${key} is on no page. Add it to an outline in sdk/js/reference.`
 }
 
 function ownerOf({ key }: Declaration): string {
   return key.split(".").slice(0, -1).join(".")
-}
-
-function pageOf({ node }: Declaration): string {
-  const isForChats = /\/js\/src\/(chats\/|adapters\/(ai-sdk|react)\.ts)/.test(node.getSourceFile().fileName)
-  return isForChats ? "javascript-chats.md" : "javascript.md"
 }
 
 function isType({ node }: Declaration): boolean {

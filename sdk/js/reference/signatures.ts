@@ -22,7 +22,7 @@ export function alternativesOf(node: ts.Node): ts.TypeNode[] {
 }
 
 /** Returns the names of the type parameters of a declaration, such as `<M, D>`. */
-export function typeParametersOf(node: ts.Node): string {
+function typeParametersOf(node: ts.Node): string {
   const { typeParameters } = node as ts.SignatureDeclaration
   return typeParameters ? `<${typeParameters.map(({ name }) => name.text).join(", ")}>` : ""
 }
@@ -31,7 +31,7 @@ export function typeParametersOf(node: ts.Node): string {
 export function signatureOf(name: string, node: ts.Node): string | undefined {
   const call = functionOf(node)
   if (!call) return undefined
-  const parameters = call.parameters.filter(({ name }) => name.getText() !== "this").map(printParameter)
+  const parameters = call.parameters.filter(isPassed).map(printParameter)
   const start = ts.isClassDeclaration(node) ? `new ${name}${typeParametersOf(node)}` : name + typeParametersOf(call)
   const result = call.type ? `: ${print(call.type)}` : ""
   const line = `${start}(${parameters.join(", ")})${result}`
@@ -40,7 +40,11 @@ export function signatureOf(name: string, node: ts.Node): string | undefined {
 
 /** Returns the parameters of a function without their types, such as `(name, options?)`. */
 export function parameterNamesOf(call: ts.SignatureDeclaration): string {
-  return `(${call.parameters.map(labelOf).join(", ")})`
+  return `(${call.parameters.filter(isPassed).map(labelOf).join(", ")})`
+}
+
+function isPassed({ name }: ts.ParameterDeclaration): boolean {
+  return name.getText() !== "this"
 }
 
 function printParameter(parameter: ts.ParameterDeclaration): string {

@@ -73,7 +73,7 @@ export interface AppendOptions extends WriteOptions {
 export interface DeleteOptions extends Abortable {
   /**
    * A delete hides the streams at once, but their bytes can stay on the disks and in forks. `erase` also purges them
-   * from forks, disks and tiered storage. This runs in the background, so poll [`isErased`](#mainstemiserased) for
+   * from forks, disks and tiered storage. This runs in the background, so poll [`isErased`](#change-and-delete) for
    * completion.
    *
    * @defaultValue `false`.

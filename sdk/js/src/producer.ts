@@ -18,7 +18,7 @@ export interface WriteOptions extends LabelOptions {
    */
   checkpoint?: string
   /**
-   * Deduplicates the message, like the [`id` of an append](#id-of-an-append). A writer's own retries need no ID. Use
+   * Deduplicates the message, like the [`id` of an append](#mainstemappend). A writer's own retries need no ID. Use
    * one if another writer may send the same message, for example after a restart.
    *
    * @defaultValue none.

@@ -38,7 +38,7 @@ export interface ReadOptions extends Abortable {
    * | `{ index: number }` | at the message with this index |
    * | `{ tail: number }` | this many messages before the end |
    * | `{ time: Date }` | at this time |
-   * | `{ checkpoint: string }` | at this [checkpoint](#checkpoint) |
+   * | `{ checkpoint: string }` | at this [checkpoint](#writer) |
    *
    * With `tail`, `time` and `checkpoint`, the read starts on an append boundary. For example, if the last append had
    * 30 messages, `{ tail: 20 }` yields all 30.
@@ -168,7 +168,9 @@ export type FolderChange =
 /** The options of `reader.list` and `reader.follow`. */
 export interface ListOptions extends Abortable {
   /**
-   * Omits the streams in subfolders. In this example, the list has `notes/1`, but not `notes/old/2`.
+   * Omits the streams in subfolders.
+   *
+   * In this example, the list has `notes/1`, but not `notes/old/2`.
    *
    * ```ts
    * reader.list("notes/", { shallow: true })
@@ -427,7 +429,7 @@ export class Reader {
   }
 
   /**
-   * Closes a stream, and aborts its [writer's signal](#writersignal). Use it for a stop button. The optional second
+   * Closes a stream, and aborts its [writer's signal](#writer). Use it for a stop button. The optional second
    * argument becomes the last message. The result is `false` if the stream was already closed. Requires the `append`
    * scope.
    *

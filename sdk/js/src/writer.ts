@@ -166,7 +166,7 @@ export class Writer<T = unknown> {
 
   /**
    * Appends one message, and returns its index when it is stored. Its options are `id`,
-   * [`checkpoint`](#checkpoint) and [`labels`](#labels-of-a-write).
+   * [`checkpoint`](#writer) and [`labels`](#writer).
    *
    * Awaiting the result is optional. Messages are stored in call order, and `close` throws if any write failed.
    *
@@ -230,7 +230,7 @@ export class Writer<T = unknown> {
 
   /**
    * Flushes pending messages and closes the stream. The optional first argument becomes the last message. Like
-   * `flush`, it throws after a stop or a failure. Its options are [`labels`](#labels-of-a-write) and `failed`.
+   * `flush`, it throws after a stop or a failure. Its options are [`labels`](#writer) and `failed`.
    *
    * ```ts
    * await writer.close({ done: true }, { labels: { state: "finished" } })

@@ -14,7 +14,7 @@ export interface StorageOptions {
   prefix?: string
   /**
    * An answer's stream expires after this long without a read or write. With `null`, the adapter sets no TTL. The
-   * [chat history](javascript-chats.md#history) has its own TTL.
+   * [chat history](javascript-chats.md#createchats) has its own TTL.
    *
    * @defaultValue [depends on the adapter](#adapters).
    */

@@ -331,7 +331,7 @@ describe("the examples of the manual", () => {
     assert.deepEqual(await historyOf(chats, id), ["Hi", "Hello world"])
   })
 
-  example("javascript-chats.md: `chats.answer`", async (run) => {
+  example("comment: `answer` in ai-sdk.ts", async (run) => {
     for (const history of [true, false]) {
       const { chats, idle } = openServer({ history })
       const respond = async (request: Request) =>
@@ -340,16 +340,6 @@ describe("the examples of the manual", () => {
       assert.match(await (await respond(requestOf(question(unique(), "Hi")))).text(), /"delta":"a"/)
       await idle()
     }
-  })
-
-  example("javascript-chats.md: Metadata of an answer", async (run) => {
-    const [id, logged, { chats, idle }] = [unique(), [] as string[], openServer()]
-    const console = { log: logged.push.bind(logged) }
-    const given = { chats, body: question(id, "Hi"), model: languageModel(greeting), console }
-    await (await run<{ response: Response }>(given)).response.text().then(idle)
-    const { messages } = await chats.history<UIMessage<{ tokens: Record<string, number> }>>(id)
-    assert.deepEqual(summary(messages), ["Hi", "Hello world"])
-    assert.deepEqual([Object.values(messages[1]!.metadata!.tokens), logged], [[2], [messages[1]!.id]])
   })
 
   example("guides/chats.md: Store a pin or a vote", async (run) => {
@@ -390,7 +380,7 @@ describe("the examples of the manual", () => {
     assert.deepEqual(await historyOf(chats, id), ["one", "Hello world"])
   })
 
-  example("javascript-chats.md: `chats.branches`", async (run) => {
+  example("comment: `branches` in ai-sdk.ts", async (run) => {
     const [id, agent, { chats, idle }] = [unique(), new Agent(), openServer()]
     const page = agent.open(id, routesOf(chats, agent.generate))
     await page.sendMessage({ text: "one" }).then(idle)

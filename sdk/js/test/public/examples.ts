@@ -1,6 +1,6 @@
 // Reads the examples in TypeScript from the pages of the package, and runs them.
-import { readFileSync } from "node:fs"
-import { join } from "node:path"
+import { readdirSync, readFileSync } from "node:fs"
+import { basename, join } from "node:path"
 import { compileFunction } from "node:vm"
 import ts from "typescript"
 import manifest from "../../package.json" with { type: "json" }
@@ -34,10 +34,25 @@ for (const page of pages) {
   for (const { 1: extension, 2: code, index } of text.matchAll(/^```(tsx?)\b(?! signature)[^\n]*\n(.*?)^```/gms)) {
     const lines = text.slice(0, index).split("\n")
     const section = `${page}: ${lines.findLast((line) => /^#+ /.test(line))!.replace(/^#+ /, "")}`
-    let name = section
-    for (let i = 2; examples.has(name); i++) name = `${section} (${i})`
-    examples.set(name, { file: `${page.replace("/", "-")}-${lines.length}.${extension}`, code: code! })
+    add(section, `${page.replace("/", "-")}-${lines.length}.${extension}`, code!)
   }
+}
+
+// The references omit the examples of most doc comments, but an editor shows them.
+const shown = new Set([...examples.values()].map(({ code }) => code))
+for (const file of readdirSync(join(root, "src"), { recursive: true, encoding: "utf8" })) {
+  const source = file.endsWith(".ts") ? readFileSync(join(root, "src", file), "utf8") : ""
+  for (const { 1: comment, 2: declared } of source.matchAll(/\/\*\*(.*?)\*\/\s*(?:export |class |async )*(\w*)/gs)) {
+    for (const { 1: code } of comment!.replace(/^ *\* ?/gm, "").matchAll(/^```ts\n(.*?)^```/gms)) {
+      if (!shown.has(code!)) add(`comment: \`${declared}\` in ${basename(file)}`, `comment-${examples.size}.ts`, code!)
+    }
+  }
+}
+
+function add(section: string, file: string, code: string): void {
+  let name = section
+  for (let i = 2; examples.has(name); i++) name = `${section} (${i})`
+  examples.set(name, { file, code })
 }
 
 /**
@@ -45,7 +60,8 @@ for (const page of pages) {
  * heading with code. The compiler checks all such snippets, but they need no test.
  */
 export function isSnippet(name: string): boolean {
-  return references.includes(name.split(": ")[0]!) && name.includes("`") && !/^import /m.test(examples.get(name)!.code)
+  const isOfReference = [...references, "comment"].includes(name.split(": ")[0]!)
+  return isOfReference && name.includes("`") && !/^import /m.test(examples.get(name)!.code)
 }
 
 /**

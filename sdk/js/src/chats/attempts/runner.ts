@@ -26,7 +26,7 @@ export interface RunsControls {
   /**
    * Makes this server continue the runs of other servers below the `prefix` of its chats, until `handOver`.
    * After a crash, it does so when
-   * [`leaseSeconds`](javascript.md#leaseseconds-of-an-adapter) have passed. Call it once, when your server
+   * [`leaseSeconds`](javascript.md#options-of-all-adapters) have passed. Call it once, when your server
    * starts.
    *
    * It first checks the token, and throws if a right for `folder` is missing or TLS fails. It also

@@ -13,7 +13,7 @@ export interface ChatListOptions {
    */
   api?: string | undefined
   /**
-   * The ID of the signed-in [user](#user). If it changes, the hook starts with an empty list. Pass `null`
+   * The ID of the signed-in [user](#usesharedchat). If it changes, the hook starts with an empty list. Pass `null`
    * only if your application has no login.
    */
   user: string | null
@@ -30,7 +30,7 @@ export interface ChatListOptions {
    */
   headers?: HeadersInit | (() => HeadersInit | Promise<HeadersInit>) | undefined
   /**
-   * The same as [`credentials`](#credentials) of `useSharedChat`.
+   * The same as [`credentials`](#usesharedchat) of `useSharedChat`.
    *
    * @defaultValue that of `fetch`.
    */

@@ -293,7 +293,7 @@ export interface SharedChatActions<M extends UIMessage = UIMessage> {
   showVersion: (messageId: string, index: number) => Promise<boolean>
   /**
    * Merges values into the metadata of the chat, or of the message with the given ID. `null` removes a key.
-   * The limits are those of [`chats.setMetadata`](#chatssetmetadata).
+   * The limits are those of [`chats.setMetadata`](#read-and-change-chats-on-the-server).
    *
    * A chat exists only from its first message on. If you call `setMetadata` before that, it returns `true`
    * at once, and the values wait in `pending`. They are stored after the first message, so the first answer

@@ -95,7 +95,7 @@ export interface ChatsOptions extends AnswerOptions, BackgroundOptions, Delivery
   /**
    * What happens if a user message arrives while an answer is running. `"replace"` stops the running answer.
    * `"wait"` answers the new message afterwards. `"steer"` passes it to the running model between two steps,
-   * with [`run.steer`](#runsteer).
+   * with [`run.steer`](#the-function-generate).
    * [The guide](guides/chats.md#send-a-message-during-an-answer) has an example.
    *
    * @defaultValue `"replace"`.

@@ -35,7 +35,7 @@ export interface HistoryPage<M extends UIMessage = UIMessage> {
    */
   endings?: Record<string, { errorText?: string; finishReason?: string }>
   /**
-   * The time of each message by its ID, as in RFC 3339. That of an answer is its start. Earlier releases stored none.
+   * The time of each message by its ID, as in RFC 3339. That of an answer is its start.
    */
   times?: Record<string, string>
   /** The answers that have taken several attempts, with their number, by the ID of their message. */

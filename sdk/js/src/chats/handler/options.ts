@@ -27,7 +27,7 @@ export interface ChatHandlerOptions<
    * request, so do not read cookies or headers here. The argument has the [fields of `run`](#the-function-generate),
    * and also `user` and the `UIMessage`s in `messages`.
    *
-   * The options can have two further fields. [`idempotent`](#idempotent) names the tools that may run twice.
+   * The options can have two further fields. [`idempotent`](#runprepare) names the tools that may run twice.
    * `call` takes the place of `streamText`, and gets its complete options. Use it to send sources or metadata,
    * or to [bill the tokens](guides/database.md#bill-each-model-call):
    *
@@ -43,7 +43,7 @@ export interface ChatHandlerOptions<
    * ```
    *
    * For an agent, return `{ agent, idempotent }`. This object can also have the `options` and the
-   * `experimental_steering` of `agent.stream`. To change the messages, use [`prepareStep`](#preparestep).
+   * `experimental_steering` of `agent.stream`. To change the messages, use [`prepareStep`](#runprepare).
    */
   agent: (run: AgentRun) => AgentCall<T> | Promise<AgentCall<T>>
   /**
@@ -61,7 +61,7 @@ export interface ChatHandlerOptions<
    */
   chats?: Partial<ChatsOptions>
   /**
-   * The [options of `createRuns`](#createruns), and [`graceSeconds`](#graceseconds). A handler continues the
+   * The [options of `createRuns`](#createruns), and [`graceSeconds`](#the-runs). A handler continues the
    * runs in its `folder` whose chats are below its `prefix`. So two handlers must differ in one of them.
    *
    * @defaultValue `folder: "runs/chat/"`.

@@ -49,7 +49,7 @@ export interface HandleOptions<M extends UIMessage = UIMessage, D = unknown> {
    * })
    * ```
    *
-   * @defaultValue the [`overlap`](#overlap) of the chats.
+   * @defaultValue the [`overlap`](#createchats) of the chats.
    */
   overlap?: Overlap | ((body: ChatBody<M>) => Overlap | undefined) | undefined
   /**

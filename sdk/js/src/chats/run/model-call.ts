@@ -54,7 +54,7 @@ export interface ModelRun<M extends UIMessage = UIMessage, D = unknown> {
   loadOlder: (options?: {
     /**
      * The number of turns to add. `Infinity` loads the whole chat. One call adds at most
-     * [`maxContextBytes`](#maxcontextbytes).
+     * [`maxContextBytes`](#createchats).
      *
      * @defaultValue `50`.
      */
