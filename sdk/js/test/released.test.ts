@@ -49,7 +49,8 @@ for (const [file, sample] of readSamples<Sample & StepsSample>(
           sample.streams.filter(({ name }) => name.startsWith(encodeURIComponent(id))),
         )
         const waitUntil = (done: Promise<unknown>) => void work.push(done)
-        const chats = createChats(mainstem, { prefix, waitUntil, onError: assert.ifError })
+        // The recorded images are arbitrary bytes, which a model would not get.
+        const chats = createChats(mainstem, { prefix, waitUntil, commonFiles: false, onError: assert.ifError })
         if (running) await chats.stop(id)
         // The recorders had no retry, and a server without one has reported a pause as a hand-over.
         const cause = id === "paused" && continuation?.cause ? { cause: "retry" } : {}
