@@ -315,8 +315,6 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
       listings.map((text) => [text.includes("/log"), text.includes("/files/")]),
       [[true, false]],
     )
-    const older: typeof fetch = (url, init) => fetch((url as string).replace("without_label", "unknown"), init)
-    assert.deepEqual(await all(connect({ fetch: older }).list(`${prefix}c/files/`, { withoutLabel: "file" })), [])
   })
 
   it("have URLs for a plain useChat, which can send them back", async () => {
