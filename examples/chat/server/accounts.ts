@@ -1,5 +1,5 @@
 // A login that needs no database: accounts and sessions are streams, which no page can read. If you have a login
-// provider, replace this file, and see docs/guides/users.md.
+// provider, replace this file, and see docs/guides/authentication.md.
 import { createHash, randomBytes, scrypt, timingSafeEqual } from "node:crypto"
 import { promisify } from "node:util"
 import { type Mainstem, NotFoundError, path } from "@mainstem/sdk"
