@@ -72,7 +72,7 @@ func (d *decision) applyRetention(s *State) {
 	}
 	s.Earliest = d.firstUnexpired(s)
 	if s.Earliest < s.End {
-		s.TrimAt = max(d.appendContaining(s, s.Earliest).At+r.maxAge(), 1)
+		s.TrimAt = d.ageTrimTime(s, d.appendContaining(s, s.Earliest).At)
 	}
 }
 

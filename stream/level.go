@@ -77,6 +77,8 @@ const (
 	steadyTrimsFeatureLevel = 13
 	// trimmedIDsFeatureLevel remembers the ID of a trimmed append for IDLifetimeMin.
 	trimmedIDsFeatureLevel = 14
+	// sharedTrimsFeatureLevel lets an age limit wait for a stream's turn; see decision.ageTrimTime.
+	sharedTrimsFeatureLevel = 14
 	// AliasConditionFeatureLevel accepts an alias as Condition.Incarnation, so that clients can get Info.NewestIncarnation.
 	AliasConditionFeatureLevel = 14
 	// PeerTLSFeatureLevel makes nodes with a join token refuse connections without TLS.

@@ -90,8 +90,27 @@ func (d *decision) scheduleTrim(s *State) {
 	case r.Bytes > 0 && s.RetainedBytes() > r.Bytes:
 		s.TrimAt = d.dueNow(s.TrimAt)
 	case r.Age > 0 && s.TrimAt == 0:
-		s.TrimAt = max(d.now+r.maxAge(), 1)
+		s.TrimAt = d.ageTrimTime(s, d.now)
 	}
+}
+
+// trimPeriodMax is an hour. A change of this value requires a new feature level.
+const trimPeriodMax Time = 60 * 60 * 1000
+
+// trimPeriod returns the time between the trims for the age limit.
+func (r Retention) trimPeriod() Time { return min(max(r.maxAge()/8, 1), trimPeriodMax) }
+
+// ageTrimTime returns the time of the trim for an append: the first turn of its stream at which it has expired. A stream
+// has one turn in each period, so many appends share a trim. The turns follow each other in the order of the incarnations,
+// a millisecond apart, so streams whose records share a block are trimmed together, and never all streams at once.
+func (d *decision) ageTrimTime(s *State, appendedAt Time) Time {
+	at := max(appendedAt+s.Retention.maxAge(), 1)
+	if d.view.FeatureLevel() < sharedTrimsFeatureLevel {
+		return at
+	}
+	period := s.Retention.trimPeriod()
+	turn := Time(s.Incarnation % uint64(period))
+	return at + (turn+period-at%period)%period
 }
 
 // dueNow returns the time for work that is due at once. scheduled is its current time, or 0. The leader serves the

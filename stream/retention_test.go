@@ -22,6 +22,48 @@ func TestADueStreamKeepsItsPlaceInTheTrimQueue(t *testing.T) {
 	}
 }
 
+func TestAnAgeLimitWaitsForAtMostAnEighthOrAnHour(t *testing.T) {
+	for age, period := range map[uint64]Time{1: 125, 80: 10_000, 8 * 3600: 3_600_000, TTLSecondsMax: 3_600_000} {
+		for incarnation := range uint64(300) {
+			s, d := &State{Incarnation: incarnation * 977, Retention: Retention{Age: age}}, decision{view: &replica{level: FeatureLevel}}
+			times := map[Time]bool{}
+			for at := Time(1e12); at < 1e12+period; at += period / 25 {
+				due := d.ageTrimTime(s, at)
+				if delay := due - at - Time(age)*1000; delay < 0 || delay >= period {
+					t.Fatalf("age %d, incarnation %d: got a delay of %d ms, want less than %d", age, s.Incarnation, delay, period)
+				}
+				times[due] = true
+			}
+			if len(times) > 2 {
+				t.Fatalf("age %d: the appends of one period have %d trims", age, len(times))
+			}
+		}
+	}
+}
+
+func TestNeighboursAreTrimmedOneAfterTheOther(t *testing.T) {
+	for level, step := range map[byte]Time{sharedTrimsFeatureLevel - 1: 0, sharedTrimsFeatureLevel: 1} {
+		r := newReplica(t)
+		r.level, r.now = level, 1e12-1
+		for i, name := range []Name{"a", "b", "c"} {
+			c := text(name, "old")
+			c.Retention.Age = 80
+			r.must(c)
+			want := r.now + 80_000 + step*(1+Time(r.streams[name].Incarnation))
+			if got := r.streams[name].TrimAt; got != want {
+				t.Errorf("level %d, stream %d: got a trim at %d, want %d", level, i, got, want)
+			}
+		}
+		r.now += 50_000
+		r.must(add("a", "new"))
+		want := r.streams["a"].TrimAt + 50_000
+		r.now = r.streams["a"].TrimAt
+		if earliest := r.must(Trim{Name: "a"}).Earliest.Pos; earliest != 3 || r.streams["a"].TrimAt != want {
+			t.Errorf("level %d: got the start %d and the next trim at %d, want 3 and %d", level, earliest, r.streams["a"].TrimAt, want)
+		}
+	}
+}
+
 func TestShortLivedForksDoNotPostponeACompaction(t *testing.T) {
 	for level, want := range map[byte]Time{steadyTrimsFeatureLevel - 1: 900, steadyTrimsFeatureLevel: 400} {
 		s := &State{Compaction: &Compaction{ForksEnd: 10, DueAt: 400}}

@@ -137,7 +137,7 @@ func (s *State) Reschedule(name Name, now Time, compact Compact) (commands []Com
 		(s.Deadline != s.HeldUntil || s.HeldUntil > s.Lifetime.deadline(now).Add(s.Lifetime.ReadMargin())) {
 		commands = append(commands, Touch{name})
 	}
-	if s.TrimAt > now+s.Retention.maxAge() || s.IDs != nil && max(s.IDs.OpenFirst.At, s.IDs.SealedLast.At) > now {
+	if s.TrimAt > now+s.Retention.maxAge()+s.Retention.trimPeriod() || s.IDs != nil && max(s.IDs.OpenFirst.At, s.IDs.SealedLast.At) > now {
 		commands = append(commands, Trim{Name: name})
 	}
 	if s.IsCompacted() && s.Compaction.DueAt > now+compactDelayMax {
