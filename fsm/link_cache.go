@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 
@@ -34,13 +35,29 @@ func (s *subscriptionState) linksOf(name stream.Name) *linkCache {
 	cached := s.txn.streams.get(name)
 	if cached.links == nil {
 		cached.links = &linkCache{}
-		if links := s.storedLinks(name, 0, cachedLinksMax+1); len(links) > cachedLinksMax {
+		if len(s.byNumber) <= probedSubscriptionsMax {
+			cached.links.links = s.probedLinks(name)
+		} else if links := s.storedLinks(name, 0, cachedLinksMax+1); len(links) > cachedLinksMax {
 			cached.links.many = true
 		} else {
 			cached.links.links = links
 		}
 	}
 	return cached.links
+}
+
+// probedSubscriptionsMax is the number of subscriptions up to which one exact key for each is cheaper than a range seek,
+// which loads a block of each table that spans the name.
+const probedSubscriptionsMax = 8
+
+// probedLinks returns all links of a stream in the database. A subscription is removed only after its last link.
+func (s *subscriptionState) probedLinks(name stream.Name) (links []subs.StreamLink) {
+	must(s.txn.engine.LinksAmong(name, slices.Sorted(maps.Keys(s.byNumber)), func(number uint64, encoded []byte) error {
+		link, err := subs.DecodeLink(encoded)
+		links = append(links, subs.StreamLink{Number: number, Link: link})
+		return err
+	}))
+	return links
 }
 
 // storedLinks returns up to limit links from the database that have not changed since the last

@@ -135,6 +135,7 @@ func (n *numberingStep) countRecords() (done bool) {
 	must(n.t.engine.ReadHeaders(func(h storage.Headers) error {
 		return h.Each(n.Incarnation, n.Pos, func(r *stream.Record) bool {
 			if done = n.hasRoom(); done {
+				n.t.hasNumbers = true
 				n.t.batch.AddNumbers(n.Incarnation, r, n.NextMessage)
 				n.Pos, n.NextMessage = r.End(), n.NextMessage+r.Messages()
 				n.keys, n.records, n.bytes = n.keys+1, n.records+1, n.bytes+int(r.End()-r.Start)
@@ -158,7 +159,7 @@ func (t *transaction) noteUnnumbered(before, after *stream.State) {
 func (t *transaction) freeNumbers(f stream.FreedRange) {
 	for i := range t.change.Streams {
 		s := &t.change.Streams[i].State
-		if s.Incarnation == f.Incarnation && s.ForkCount == 0 && t.globals.Numbering.IsStarted {
+		if s.Incarnation == f.Incarnation && s.ForkCount == 0 && t.globals.Numbering.IsStarted && t.hasNumbers {
 			must(t.batch.FreeNumbers(f.Incarnation, f.To))
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"mainstem/fsm"
 	"mainstem/storage"
 	"mainstem/stream"
+	"mainstem/stream/subs"
 )
 
 // A scattered stream has one append in each flush.
@@ -72,6 +73,36 @@ func TestAShortReadLoadsOnlyItsRecords(t *testing.T) {
 		}
 		if got, _ := n.read("s", stream.FromOffset(from), 1<<20); got != want || blocks() > records {
 			t.Errorf("got %d bytes from %d data blocks, want the last %d appends and as many blocks", len(got), blocks(), records)
+		}
+	}
+}
+
+func TestAnAckInsideAStreamMakesNoRangeSeek(t *testing.T) {
+	n, blocks := openScattered(t, stream.Retention{})
+	submit := func(c subs.Command) subs.Outcome {
+		t.Helper()
+		out, rej, err := subs.Unwrap(n.apply(subs.Wrap(c))[0])
+		if rej != nil || err != nil {
+			t.Fatal(rej, err)
+		}
+		return out
+	}
+	number := submit(subs.Create{ID: "g", Config: subs.Config{Kind: subs.FetchOnly, Pattern: "s", LeaseTTL: time.Minute}}).Number
+	submit(subs.Continue{Number: number})
+	n.must(add("s", "1"))
+	g := submit(subs.Fetch{Number: number, Worker: "w", StreamsMax: 1}).Grants[0]
+	n.apply(add("s", "22"), add("s", "3"))
+	before := blocks()
+	// The first position is the start of a record. The next ones are inside of its first append, and at the end of it.
+	for ahead, want := range []uint64{0, 0, 2} {
+		to := g.To
+		to.Pos += uint64(ahead)
+		submit(subs.Fetch{Number: number, Worker: "w", Acks: []subs.LeaseAck{{Lease: g.Lease, To: to, Keep: true}}})
+		if ahead == 0 && blocks() > before {
+			t.Errorf("the ack has loaded %d data blocks", blocks()-before)
+		}
+		if l, _, _ := n.Link(number, "s"); l.Acked.Pos != g.To.Pos+want {
+			t.Errorf("got the cursor %d after an ack of %d, want %d", l.Acked.Pos, to.Pos, g.To.Pos+want)
 		}
 	}
 }

@@ -301,8 +301,9 @@ func (s *subscriptionState) WithWakeStream(name stream.Name) []uint64 { return s
 
 func (s *subscriptionState) Stream(name stream.Name) *stream.State { return s.txn.Stream(name) }
 
+// IsAppendEnd is only asked about the inside of the retained data, where an append ends at the start of each record.
 func (s *subscriptionState) IsAppendEnd(incarnation, pos uint64) bool {
-	return s.txn.IsAppendEnd(incarnation, pos)
+	return s.txn.findRecordStart(incarnation, pos) || s.txn.IsAppendEnd(incarnation, pos)
 }
 
 func (s *subscriptionState) LastAllocated() uint64 { return s.txn.globals.LastAllocated }

@@ -33,6 +33,7 @@ type transaction struct {
 
 	removedBytes   uint64 // since the last commit; see Machine.RemovedBytes
 	hasLeftovers   bool   // since the last commit; see leftovers
+	hasNumbers     bool   // The database can have tables of numbers. Otherwise a trim need not search for them.
 	branchedAt     uint64 // see stream.Branch
 	tier           tierTables
 	sessions       *sessions
@@ -116,6 +117,9 @@ func newTransaction(engine *storage.Engine, cachedStreams int) (*transaction, er
 		return nil, err
 	}
 	if t.branchedAt, err = engine.BranchedAt(); err != nil {
+		return nil, err
+	}
+	if t.hasNumbers, err = engine.HasNumbers(); err != nil {
 		return nil, err
 	}
 	if t.blocks, err = loadBlocks(engine, &t.globals); err != nil {

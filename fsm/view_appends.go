@@ -10,7 +10,7 @@ import (
 // One command can ask for thousands of appends, and a record can have megabytes. The methods in this file
 // implement stream.View so that a command reads each record once.
 
-// recordEnds has the positions at which the appends of a committed record end.
+// recordEnds has the positions at which the appends of a committed record end, from start on.
 type recordEnds struct {
 	incarnation, start uint64
 	ends               []uint64
@@ -30,6 +30,24 @@ func (t *transaction) IsAppendEnd(incarnation, pos uint64) bool {
 	}
 	_, found := slices.BinarySearch(t.endsAround(incarnation, pos-1), pos)
 	return found
+}
+
+// findRecordStart returns true if it finds a record that begins at pos. A cursor is usually at such a place, and an exact key
+// saves the range seek for the record before it. A command tries this once for each incarnation, which many forks can share.
+func (t *transaction) findRecordStart(incarnation, pos uint64) bool {
+	for r := range t.uncommitted(incarnation) {
+		if r.start == pos {
+			return true
+		}
+	}
+	if slices.ContainsFunc(t.knownEnds, func(r recordEnds) bool { return r.incarnation == incarnation }) {
+		return false
+	}
+	isStart, err := t.engine.HasRecord(incarnation, pos)
+	if must(err); isStart {
+		t.knownEnds = append(t.knownEnds, recordEnds{incarnation, pos - 1, []uint64{pos}})
+	}
+	return isStart
 }
 
 // endsAround returns the ends of the appends in the committed record that contains pos.

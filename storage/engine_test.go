@@ -372,3 +372,31 @@ func TestEngineRunsInSynctestBubble(t *testing.T) {
 		}
 	})
 }
+
+func TestFewRecordsFindsWhatRecordsFinds(t *testing.T) {
+	const count, length = fewRecordsMax + 2, 3
+	e := openTest(t, vfs.NewMem())
+	commit(t, e, 1, func(b *Batch) {
+		appends := []stream.StoredAppend{{Data: make([]byte, length)}}
+		for i := range uint64(count) {
+			b.PutRecord(1, (i+1)*length, stream.AppendRecordHeader(nil, appends), appends[0].Data)
+		}
+	})
+	for pos := range uint64((count + 2) * length) {
+		for _, limit := range []int{1, fewRecordsMax, count + 1} {
+			var starts [2][]uint64
+			for i, read := range []func(uint64, uint64, func(uint64, []byte) bool) error{e.FewRecords, e.Records} {
+				err := read(1, pos, func(start uint64, _ []byte) bool {
+					starts[i] = append(starts[i], start)
+					return len(starts[i]) < limit
+				})
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			if !slices.Equal(starts[0], starts[1]) {
+				t.Errorf("up to %d records from %d: got %v, want %v", limit, pos, starts[0], starts[1])
+			}
+		}
+	}
+}

@@ -82,8 +82,13 @@ func currentRecord(it *pebble.Iterator, convert func(stored []byte) ([]byte, err
 	if err != nil {
 		return r, err
 	}
-	if r, err = stream.ParseRecord(at.First, value); err != nil {
-		return r, fmt.Errorf("%w: record at %d of incarnation %d: %w", ErrCorrupt, at.First, at.Incarnation, err)
+	return parseRecord(at.Incarnation, at.First, value)
+}
+
+func parseRecord(incarnation, start uint64, value []byte) (stream.Record, error) {
+	r, err := stream.ParseRecord(start, value)
+	if err != nil {
+		return r, fmt.Errorf("%w: record at %d of incarnation %d: %w", ErrCorrupt, start, incarnation, err)
 	}
 	return r, nil
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// ReuseIterators makes lookups of states, records and links share their iterators until the caller calls stop. It changes no result.
+// ReuseIterators makes lookups of states, records, IDs and links share their iterators until the caller calls stop. It changes no result.
 // The caller must not wait for a client in between, because an idle iterator keeps obsolete tables on the disk.
 //
 // With more than about ten levels and L0 sublevels, Pebble allocates them anew for each iterator, which costs more than the lookup.

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"cmp"
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -25,22 +24,16 @@ func (b *Batch) DropIDs(t stream.IDTable) error {
 // FindID returns the record of a message ID. Most IDs are new, so it uses an iterator: Get ignores the Bloom filters
 // of the last level, and would load a block for each missing key.
 func (e *Engine) FindID(key stream.IDKey) (r stream.IDRecord, ok bool, err error) {
-	in, err := e.acquire()
-	if err != nil {
-		return r, false, err
-	}
-	defer in.release()
-	it, err := in.db.NewIter(&pebble.IterOptions{UseL6Filters: true})
-	if err != nil {
-		return r, false, wrapError("read a message ID", e.cfg.Dir, err)
-	}
-	ok = it.SeekPrefixGE(appendIDKey(make([]byte, 0, idKeyLen), key)) // The prefix of a key is the whole key.
-	if ok {
-		if r, err = stream.DecodeIDRecord(it.Value()); err != nil {
-			err = fmt.Errorf("%w: %w", ErrCorrupt, err)
+	err = e.lookUp([]byte{prefixMessageID}, []byte{prefixMessageID + 1}, func(it *pebble.Iterator) (err error) {
+		if ok = it.SeekPrefixGE(appendIDKey(make([]byte, 0, idKeyLen), key)); !ok { // The prefix of a key is the whole key.
+			return it.Error()
 		}
-	}
-	return r, ok, wrapError("read a message ID", e.cfg.Dir, cmp.Or(e.cfg.closeIterator(it), err))
+		if r, err = stream.DecodeIDRecord(it.Value()); err != nil {
+			return fmt.Errorf("%w: %w", ErrCorrupt, err)
+		}
+		return nil
+	})
+	return r, ok, wrapError("read a message ID", e.cfg.Dir, err)
 }
 
 func appendIDTable(b []byte, t stream.IDTable) []byte {

@@ -51,6 +51,15 @@ func (b *Batch) FreeNumbers(incarnation, pos uint64) error {
 	return wrapError("free the numbers of records", b.engine.cfg.Dir, b.deleteStored(keys))
 }
 
+// HasNumbers reports whether the database has a table. Only records from before stream.PositionsFeatureLevel need one.
+func (e *Engine) HasNumbers() (has bool, err error) {
+	err = e.each("find the numbers of records", []byte{prefixNumbers}, []byte{prefixNumbers + 1}, func(_, _ []byte) (bool, error) {
+		has = true
+		return false, nil
+	})
+	return has, err
+}
+
 // dropNewNumbers removes the tables in this batch that end at or before pos.
 func (b *Batch) dropNewNumbers(incarnation, pos uint64) {
 	b.numbers = slices.DeleteFunc(b.numbers, func(t numberTable) bool {

@@ -32,16 +32,36 @@ func (e *Engine) get(operation string, key []byte) (value []byte, ok bool, err e
 		return nil, false, err
 	}
 	defer in.release()
-	v, closer, err := in.db.Get(key)
-	e.cfg.countWork(Work{KeysRead: 1, BytesRead: len(key) + len(v)})
+	ok, err = e.peek(in, key, func(stored []byte) error {
+		value = append(make([]byte, 0, len(stored)), stored...)
+		return nil
+	})
+	return value, ok, wrapError(operation, e.cfg.Dir, err)
+}
+
+// peek calls fn with the value of a key, if there is one. fn must not retain it. Unlike an iterator, peek opens no table
+// below the one that has the key, so it is cheapest for a key that was written recently.
+func (e *Engine) peek(in *instance, key []byte, fn func(value []byte) error) (ok bool, err error) {
+	value, closer, err := in.db.Get(key)
+	e.cfg.countWork(Work{KeysRead: 1, BytesRead: len(key) + len(value)})
 	if errors.Is(err, pebble.ErrNotFound) {
-		return nil, false, nil
+		return false, nil
+	} else if err != nil {
+		return false, err
 	}
+	defer func() { err = cmp.Or(err, closer.Close()) }()
+	return true, fn(value)
+}
+
+// HasRecord reports whether a record begins at pos.
+func (e *Engine) HasRecord(incarnation, pos uint64) (bool, error) {
+	in, err := e.acquire()
 	if err != nil {
-		return nil, false, wrapError(operation, e.cfg.Dir, err)
+		return false, err
 	}
-	value = append(make([]byte, 0, len(v)), v...)
-	return value, true, closer.Close()
+	defer in.release()
+	ok, err := e.peek(in, appendDataKey(nil, incarnation, pos), func([]byte) error { return nil })
+	return ok, wrapError("find a record", e.cfg.Dir, err)
 }
 
 // getNumbers is get for a result of appendNumbers.
@@ -67,38 +87,14 @@ func successor(b []byte) []byte {
 // begins with the last record that starts at or before pos, or with the first record. fn must not
 // retain value. All records are of the same state of the database.
 func (e *Engine) Records(incarnation, pos uint64, fn func(start uint64, value []byte) (more bool)) error {
-	return e.records(incarnation, pos, 0, fn)
-}
-
-// fewRecordsMax is about the number of tables that a range seek visits under load.
-const fewRecordsMax = 8
-
-// FewRecords is Records for a short read. It looks up the first records by their exact keys, and so loads only their
-// blocks. A range seek loads a block of each table that spans the stream, even if the records are still in memory.
-func (e *Engine) FewRecords(incarnation, pos uint64, fn func(start uint64, value []byte) (more bool)) error {
-	return e.records(incarnation, pos, fewRecordsMax, fn)
-}
-
-func (e *Engine) records(incarnation, pos uint64, lookups int, fn func(start uint64, value []byte) (more bool)) error {
 	var low, high, seek [dataKeyLen]byte
 	lower := appendIncarnation(low[:0], prefixData, incarnation)
 	upper := appendIncarnationEnd(high[:0], prefixData, incarnation)
 	err := e.withBodies(func(in *instance, bodies *resolver) error {
 		return e.lookUpIn(in, lower, upper, func(it *pebble.Iterator) error {
-			at, found := appendDataKey(seek[:0], incarnation, pos), 0
-			for ; found < lookups && it.SeekPrefixGE(at); found++ {
-				r, err := currentRecord(it, withoutBodies)
-				if err != nil {
-					return err
-				}
-				if value, err := bodies.replicatedValue(it); err != nil || !fn(r.Start, value) {
-					return err
-				}
-				at = appendDataKey(seek[:0], incarnation, r.End())
-			}
-			// Each seek clears the error of the previous one.
-			ok := it.Error() == nil && it.SeekGE(at)
-			if isStart := ok && string(it.Key()) == string(at); found == 0 && !isStart {
+			at := appendDataKey(seek[:0], incarnation, pos)
+			ok := it.SeekGE(at)
+			if !ok || string(it.Key()) != string(at) { // Each seek clears the error of the previous one.
 				ok = it.Error() == nil && it.SeekLT(at) || it.Error() == nil && it.First()
 			}
 			for ; ok; ok = it.Next() {
@@ -114,6 +110,39 @@ func (e *Engine) records(incarnation, pos uint64, lookups int, fn func(start uin
 		})
 	})
 	return wrapError(fmt.Sprintf("read records of incarnation %d", incarnation), e.cfg.Dir, err)
+}
+
+// fewRecordsMax is about the number of tables that a range seek visits under load.
+const fewRecordsMax = 8
+
+// FewRecords is Records for a short read. It looks up the first records by their exact keys, and so loads only their
+// blocks. A range seek loads a block of each table that spans the stream, even if the records are still in memory.
+// The records can be of different states of the database.
+func (e *Engine) FewRecords(incarnation, pos uint64, fn func(start uint64, value []byte) (more bool)) error {
+	next, more := pos, true
+	err := e.withBodies(func(in *instance, bodies *resolver) (err error) {
+		visit := func(stored []byte) error {
+			value, err := bodies.resolve(stored)
+			if err != nil {
+				return err
+			}
+			r, err := parseRecord(incarnation, next, value)
+			more, next = err == nil && fn(next, value), r.End()
+			return err
+		}
+		var key [dataKeyLen]byte
+		for i, isFound := 0, true; i < fewRecordsMax && isFound && more && err == nil; i++ {
+			isFound, err = e.peek(in, appendDataKey(key[:0], incarnation, next), visit)
+		}
+		return err
+	})
+	if err != nil || !more {
+		return wrapError("read records", e.cfg.Dir, err)
+	}
+	return e.Records(incarnation, next, func(start uint64, value []byte) bool {
+		isVisited := pos < next && start < next
+		return isVisited || fn(start, value)
+	})
 }
 
 // withBodies calls fn with the current database, and keeps the bodies of its records readable meanwhile.

@@ -1,8 +1,11 @@
 package storage
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
 
 	"mainstem/stream"
 )
@@ -100,6 +103,20 @@ func (e *Engine) LinksOf(name stream.Name, above uint64, fn func(number uint64, 
 		}
 		return fn(binary.BigEndian.Uint64(key[prefix:]), v)
 	})
+}
+
+// LinksAmong is LinksOf for the subscriptions with some numbers. It uses exact keys, so Bloom filters rule out most tables.
+func (e *Engine) LinksAmong(name stream.Name, numbers []uint64, fn func(number uint64, encoded []byte) error) error {
+	err := e.lookUp([]byte{prefixLink}, []byte{prefixLink + 1}, func(it *pebble.Iterator) (err error) {
+		for i := 0; i < len(numbers) && err == nil; i++ {
+			if it.SeekPrefixGE(appendLinkKey(nil, name, numbers[i])) {
+				err = fn(numbers[i], it.Value())
+			}
+			err = cmp.Or(it.Error(), err)
+		}
+		return err
+	})
+	return wrapError("read links of "+string(name), e.cfg.Dir, err)
 }
 
 // Link returns the encoded cursor of a subscription on a stream.
