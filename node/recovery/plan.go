@@ -49,7 +49,7 @@ func MakePlan(nodes []Facts, suffix string) Plan {
 	base := cmp.Or(p.selectBase(Facts.isUsable), p.selectBase(Facts.canBeBase))
 	if base == nil {
 		p.Problem = "none of these directories can be the base of a new cluster: each one is damaged, empty, removed " +
-			"from its cluster or part of another recovery; see \"A single node is damaged\" in docs/guides/troubleshooting.md"
+			"from its cluster or part of another recovery; see \"A single node is damaged\" in docs/guides/recovery.md"
 		return p
 	}
 	p.Base, p.ClusterID = base.NodeID, base.ClusterID

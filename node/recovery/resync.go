@@ -92,7 +92,7 @@ func (r ResyncPlan) check(dir datadir.Dir, o Options) error {
 	}
 	if voters == 1 && isVoter && f.SupersededBy == "" {
 		return fmt.Errorf("%s: node %q is the only voter of its cluster, so no other node has its data; restore a "+
-			"backup, or see \"A single node is damaged\" in docs/guides/troubleshooting.md. --force moves its data into "+
+			"backup, or see \"A single node is damaged\" in docs/guides/recovery.md. --force moves its data into "+
 			"quarantine nevertheless", dir, f.NodeID)
 	}
 	return nil

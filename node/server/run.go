@@ -356,7 +356,7 @@ func adviseRecovery(err error, dir string) error {
 	return fmt.Errorf("%w; if the other nodes of the cluster have a quorum, run mainstem recover resync --data-dir %s "+
 		"and start this node again with --join: the command keeps the old data in another directory, "+
 		"and the node receives its data from the other nodes; if this is the only node, put back what was moved away, "+
-		"or see \"A single node is damaged\" in docs/guides/troubleshooting.md", err, arguments)
+		"or see \"A single node is damaged\" in docs/guides/recovery.md", err, arguments)
 }
 
 // awaitReady returns when the node is ready or has to stop.

@@ -48,6 +48,7 @@ var guidesThatCannotRun = []string{
 	"object-stores.md",    // needs a bucket; see test/s3
 	"outbox.md",           // needs PostgreSQL; see test/apps
 	"recovery.md",         // needs a destroyed cluster; practice.md runs its steps
+	"resumable.md",        // needs both packages; see their tests
 	"sessions.md",         // needs both packages; see their tests
 	"several-clusters.md", // needs HAProxy and both packages; see test/apps
 	"troubleshooting.md",  // needs faults; practice.md runs its steps
