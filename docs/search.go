@@ -1,6 +1,7 @@
 package docs
 
 import (
+	"path"
 	"slices"
 	"strings"
 )
@@ -11,25 +12,29 @@ const (
 )
 
 // Search returns the passages that have all words of a query, each with an excerpt as its text. A word also matches the
-// beginning of a longer one, and case and punctuation do not count. Passages with all words in their heading come first.
+// beginning of a longer one, and case and punctuation do not count. Pages with all words in their file name and title come
+// first, and then passages with all words in their heading.
 func Search(passages []Passage, query string) []Passage {
 	words := strings.Fields(fold(query))
 	if len(words) == 0 {
 		return nil
 	}
-	var inHeading, inText []Passage
+	var inName, inHeading, inText []Passage
 	for _, p := range passages {
 		heading := p.Heading
 		if p.Anchor == "" {
 			heading = p.Topics
 		}
-		if hasAll(heading, words) {
+		switch {
+		case p.Anchor == "" && hasAll(strings.TrimSuffix(path.Base(p.Page), ".md")+" "+p.Title, words):
+			inName = append(inName, p)
+		case hasAll(heading, words):
 			inHeading = append(inHeading, p)
-		} else if hasAll(heading+" "+p.Text, words) {
+		case hasAll(heading+" "+p.Text, words):
 			inText = append(inText, p)
 		}
 	}
-	found := slices.Concat(inHeading, inText)
+	found := slices.Concat(inName, inHeading, inText)
 	found = found[:min(len(found), resultsMax)]
 	for i := range found {
 		found[i].Text = excerpt(found[i].Text, words[0])

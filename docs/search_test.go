@@ -24,6 +24,14 @@ func TestSearchFindsSectionsThatFindCanPrint(t *testing.T) {
 	}
 }
 
+func TestThePageAboutAWordComesFirst(t *testing.T) {
+	for query, want := range map[string]string{"backup": "guides/backup.md", "restore": "guides/backup.md"} {
+		if got := Search(passages(), query)[0]; got.Page != want || got.Anchor != "" {
+			t.Errorf("%s: got %s#%s, want %s", query, got.Page, got.Anchor, want)
+		}
+	}
+}
+
 func TestSearchNeedsAllWordsAndPrefersHeadings(t *testing.T) {
 	all := []Passage{
 		{Page: "a", Anchor: "x", Text: "Restore the backups."},

@@ -2,7 +2,7 @@
 // This script runs before the browser has read the content of the page.
 const WORDS_MAX = 8, RESULTS_MAX = 12, EXCERPT_BEFORE = 50, EXCERPT_AFTER = 110
 const RESULTS_OF_PAGE_MAX = 4 // A reference with many similar headings must not hide the guides.
-const POINTS_IN_HEADING = 10, POINTS_IN_TOPICS = 16, POINTS_IN_TEXT_MAX = 6, POINTS_FOR_PHRASE = 10
+const POINTS_IN_HEADING = 10, POINTS_IN_TOPICS = 16, POINTS_IN_NAME = 12, POINTS_IN_TEXT_MAX = 6, POINTS_FOR_PHRASE = 10
 const LONG_TEXT = 2000 // Occurrences in a longer text count less, because a long table mentions almost any word.
 
 const { docs, suffix } = document.documentElement.dataset
@@ -23,7 +23,7 @@ function occurrences(text, word) {
   return positions
 }
 
-function pointsOf({ anchor, folded: [topics, heading, text] }, terms) {
+function pointsOf({ anchor, name, folded: [topics, heading, text] }, terms) {
   const perPoint = 1 + Math.floor(text.length / LONG_TEXT)
   let isAbout = false
   const all = terms.map((word) => {
@@ -31,6 +31,7 @@ function pointsOf({ anchor, folded: [topics, heading, text] }, terms) {
     if (occurrences(heading, word).length) points += POINTS_IN_HEADING
     isAbout ||= points > 0 || !anchor
     if (occurrences(topics, word).length) points += anchor ? 1 : 1 + POINTS_IN_TOPICS
+    if (!anchor && name.includes(stemOf(word))) points += POINTS_IN_NAME
     return points
   })
   return isAbout ? all : []
@@ -95,7 +96,9 @@ function show(status, links = []) {
 
 async function loadPassages() {
   const all = await (await fetch(`${docs}search.json`)).json()
-  return all.map((passage) => ({ ...passage, folded: [passage.topics, passage.heading, passage.text].map(fold) }))
+  // name has the words of the page's file name and title. A page about a word ranks above pages that list it as a topic.
+  return all.map((passage) => ({ ...passage, folded: [passage.topics, passage.heading, passage.text].map(fold),
+    name: fold(`${passage.page.replace(/^.*\/|\.md$/g, "")} ${passage.title}`).split(" ").map(stemOf) }))
 }
 
 // The entry of the browser's history keeps the query and the reader's place in the article, for Back and for Escape.

@@ -20,6 +20,10 @@ for (const [query, wanted] of Object.entries({
   const first = (await search(query)).slice(0, 5)
   assert(first.some((link) => link.startsWith(wanted)), `${query}: got ${first}, want ${wanted}`)
 }
+// The page about a word comes before the pages that only list it as a topic.
+for (const [query, wanted] of Object.entries({ backup: "guides/backup.md", restore: "guides/backup.md", upgrade: "upgrading.md", go: "guides/go.md" })) {
+  assert.equal((await search(query))[0], wanted, query)
+}
 assert.deepEqual(await search("xyzzy .*"), [])
 await search("<img src=x onerror=alert(1)>")
 assert.equal(await page.locator("main img").count(), 0)
