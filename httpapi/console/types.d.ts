@@ -77,6 +77,23 @@ interface EraseStatus {
   holds: string[]
 }
 
+/** A subscription with view=lag. */
+interface Subscription {
+  id: string
+  failing_streams?: number
+  stuck?: Failure[]
+  streams: { path: string; acked_offset: string; index?: number }[]
+}
+
+interface Failure {
+  stream: string
+  attempts: number
+  index?: number
+  error?: string
+  /** The offset or the position of the message. The console adds it. */
+  position?: string
+}
+
 /** An element of view=appends. */
 interface Append {
   offset: string

@@ -45,6 +45,12 @@ func TestConsoleCreatesAndTailsStreams(t *testing.T) {
 	startConsole(t, "streams.mjs", harness.StartCluster(t, 1)).waitPassed(t)
 }
 
+func TestConsoleCopesWithTabsReloadsAndDoubleClicks(t *testing.T) {
+	harness.ReleaseTier(t)
+	harness.Parallel(t, harness.Busy)
+	startConsole(t, "everyday.mjs", harness.StartCluster(t, 1)).waitPassed(t)
+}
+
 func TestConsoleShowsChatsAnswersAndLabels(t *testing.T) {
 	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)

@@ -1,6 +1,7 @@
 // The navigation. All pages are loaded at the start, so that they still work after the node has failed.
 import { activeOrigin, isAdmin, loadSession, may, maySeeStatus, session } from "./lib/api.js"
-import { empty, errorBox, fill, h, icon, refill, sleep } from "./lib/dom.js"
+import { displayName, empty, errorBox, fill, h, icon, refill, sleep } from "./lib/dom.js"
+import { Place } from "./lib/place.js"
 import access, { signInPage } from "./pages/access.js"
 import backups from "./pages/backups.js"
 import cluster from "./pages/cluster.js"
@@ -13,8 +14,7 @@ import streams from "./pages/streams.js"
 import subscription from "./pages/subscription.js"
 import subscriptions from "./pages/subscriptions.js"
 
-// A page is a function that gets {argument, signal, poll} and returns its elements. argument is the rest of
-// #/PAGE/ARGUMENT. api is the API that the page needs.
+// A page is a function that gets {place, signal, poll} and returns its elements. api is the API that the page needs.
 const pages = {
   home: { render: home, allowed: () => !session.auth_required || session.callers.length > 0 },
   streams: { render: streams, api: "streams", allowed: () => may("read") },
@@ -52,9 +52,9 @@ function showNode() {
 async function showPage(event) {
   pageController?.abort()
   const { signal } = (pageController = new AbortController())
-  const [, wanted, ...rest] = location.hash.split("/")
-  const name = Object.hasOwn(pages, wanted) ? wanted : "home"
-  const page = pages[name], argument = rest.join("/"), alert = errorBox()
+  const place = new Place(signal), name = Object.hasOwn(pages, place.page) ? place.page : "home"
+  const page = pages[name], alert = errorBox(), top = history.state?.top ?? 0
+  for (const dialog of document.querySelectorAll("dialog")) dialog.close() // It is about the previous page.
   // poll waits for the first update, and repeats it while the page is visible. It shows errors and never throws.
   const poll = async (update, interval = 2000, box = alert) => {
     const run = () => update().then(() => fill(box), (error) => refill(box, explain(error)))
@@ -73,18 +73,30 @@ async function showPage(event) {
     if (!session.serves) await loadSession()
     showNavigation(page.parent ?? name)
     if (!isServed(page)) throw new Error(`It is only on the ${session.serves.cluster ? "client" : "operator"} port.`)
-    content = page.allowed() ? await page.render({ argument, signal, poll }) : signInPage()
+    content = page.allowed() ? await page.render({ place, signal, poll }) : signInPage()
   } catch (error) {
     content = [h("h1", label(name)), h("div.card", empty("This page is not available", explain(error)))]
   }
   if (signal.aborted) return
-  document.title = `${argument || label(name)} · Mainstem`
+  document.title = `${displayName(place.argument) || label(name)} · Mainstem`
   fill(main, h("div.stack", alert, content))
-  if (event) main.focus()
-  scrollTo(0, 0)
+  if (event) main.focus({ preventScroll: true })
+  scrollTo(0, top)
+  addEventListener("scrollend", () => history.replaceState({ top: scrollY }, ""), { signal })
+}
+
+// A double click or a held key has one effect. Its repetition could also reach another control that has appeared meanwhile.
+function ignoreRepetition(event) {
+  const { detail, repeat, key, ctrlKey, metaKey, target } = event
+  const isLineBreak = target.matches("textarea") && !ctrlKey && !metaKey
+  if (key ? !repeat || key !== "Enter" || isLineBreak : detail < 2 || !target.closest("button, a")) return
+  event.preventDefault()
+  event.stopPropagation()
 }
 
 document.querySelector("#skip").onclick = () => main.focus()
+history.scrollRestoration = "manual" // The browser would scroll before the page has its content.
+for (const type of ["click", "keydown"]) addEventListener(type, ignoreRepetition, { capture: true })
 addEventListener("hashchange", showPage)
 addEventListener("nodechange", showNode)
 // The page must not switch to the address of a removed member. After an error, the last list remains.

@@ -52,8 +52,8 @@ await see("Live", "[role=status]")
 
 // The tail keeps 5,000 messages. Beyond them, it drops the newest ones, and reads them again without a gap.
 await page.evaluate(async (offset) => {
-  const { Tail } = await import("/ui/lib/tail.js"), stop = new AbortController()
-  const tail = new Tail({ name: "long", content_type: "application/json", recent_offset: offset }, stop.signal)
+  const { Tail } = await import("/ui/lib/tail.js"), { Place } = await import("/ui/lib/place.js"), stop = new AbortController()
+  const tail = new Tail({ name: "long", content_type: "application/json", recent_offset: offset }, new Place(stop.signal))
   tail.draw = () => {}
   const reach = async (number) => {
     while (tail.kept.at(-1)?.number !== number) await new Promise((resolve) => setTimeout(resolve, 10))

@@ -11,7 +11,7 @@ import { sleep } from "../expect.mjs"
 export const { env } = process
 export const nodes = env.NODES.split(","), adminToken = readFileSync(env.TOKEN_FILE, "utf8").trim()
 const desktop = { width: 1280, height: 800 }, errors = []
-export const page = await browser.newPage({ viewport: desktop, locale: "en-GB", timezoneId: "UTC" })
+export const page = await (await browser.newContext({ viewport: desktop, locale: "en-GB", timezoneId: "UTC" })).newPage()
 export const devtools = await page.context().newCDPSession(page)
 page.setDefaultTimeout(180_000)
 page.on("pageerror", (error) => errors.push(error.stack))

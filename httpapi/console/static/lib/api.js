@@ -1,5 +1,6 @@
 // Requests to the server, and the credentials of this tab.
 import { toast } from "./dom.js"
+import { headerValue, refusal } from "./errors.js"
 
 // A tab can have a key and an admin token. session merges their responses from /ui/session. callers has the
 // owner of each valid credential.
@@ -44,8 +45,8 @@ export function mayDeleteFolder(prefix) {
 }
 
 // signIn stores a valid credential. The admin token cannot read streams, so a tab can have a key as well.
-export async function signIn(token) {
-  const { caller, error } = await getJSON("/ui/session", { token })
+export async function signIn(typed) {
+  const token = headerValue("key", typed), { caller, error } = await getJSON("/ui/session", { token })
   if (!caller) throw new Error(error)
   sessionStorage.setItem(has(caller, "admin") && !has(caller, "read") ? "admin" : "key", token)
   await loadSession()
@@ -117,9 +118,7 @@ export async function request(path, { admin, token, signal, live, timeout = 15_0
       }
       return { status, headers: response.headers, bytes, parts }
     }
-    const problem = await new Response(bytes).json().catch(() => ({}))
-    failure = new Error(problem.detail ?? problem.error?.message ?? `The server responded with status ${status}.`)
-    Object.assign(failure, { status, reason: problem.reason })
+    failure = refusal(status, await new Response(bytes).json().catch(() => ({})))
     if (status < 500) break
   }
   throw failure

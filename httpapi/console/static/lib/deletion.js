@@ -1,7 +1,7 @@
 // @ts-check
 // The dialog that deletes or erases a folder.
 import { getJSON } from "./api.js"
-import { confirmByName, fill, h, refill, sleep } from "./dom.js"
+import { confirmByName, displayName, fill, h, refill, sleep } from "./dom.js"
 import { bytes, count, number } from "./format.js"
 
 const PREVIEW_PAGES_MAX = 10
@@ -44,7 +44,7 @@ export async function deleteFolder(prefix) {
     "The bytes also leave forks, the disks and the tier. Earlier backups still contain them."))
   const blockOption = h("label.check", h("input", { type: "checkbox", name: "block" }), "Block the folder for an hour",
     h("small", "It takes no new streams, so requests that are on their way leave nothing behind."))
-  const dialog = confirmByName("Delete folder", prefix, effect, async (/** @type {Record<string, string>} */ { erase, block }) => {
+  const dialog = confirmByName("Delete folder", displayName(prefix), effect, async (/** @type {Record<string, string>} */ { erase, block }) => {
     /** @param {Deletion} sum */
     const showProgress = (sum) => {
       const isKnown = !found.next && sum.deleted <= found.deleted
@@ -58,7 +58,7 @@ export async function deleteFolder(prefix) {
     // A fork in the folder no longer keeps data, so only a new dry run has the final number.
     const kept = !erase && sum.with_forks > 0 && forks(await preview(prefix).catch(() => sum))
     fill(status)
-    fill(dialog, h("div.stack", h("h2", `Deleted ${prefix}`), h("p", `Deleted ${amount(sum)}.`, kept), status,
+    fill(dialog, h("div.stack", h("h2", `Deleted ${displayName(prefix)}`), h("p", `Deleted ${amount(sum)}.`, kept), status,
       h("div.row", h("button.primary", { onclick: () => dialog.close() }, "Done"))))
     dialog.querySelector("button").focus()
     if (sum.erase_id) watchErase(sum.erase_id, status, dialog)

@@ -77,8 +77,9 @@ export function displayName(name) {
   }
 }
 
-/** @type {(name: string, text?: unknown) => Element} */
-export const streamLink = (name, text = displayName(name)) => h("a", { href: `#/stream/${name}` }, text)
+/** @type {(name: string, text?: unknown, query?: Record<string, string>) => Element} */
+export const streamLink = (name, text = displayName(name), query) =>
+  h("a", { href: `#/stream/${name}${query ? `?${new URLSearchParams(query)}` : ""}` }, text)
 export const facts = (values) =>
   h("dl.facts.body", Object.entries(values).map(([name, value]) => value && [h("dt", name), h("dd", value)]))
 
@@ -140,9 +141,10 @@ export function dialog(title, fields, action, submit, style = "primary") {
   return element
 }
 
-// confirmByName is the dialog for actions that cannot be undone.
+// confirmByName is the dialog for actions that cannot be undone. Characters outside of ASCII match their escapes.
 export function confirmByName(action, name, effect, submit, fields, status) {
-  const oninput = ({ target }) => (confirm.disabled = target.value !== name)
+  const escaped = (text) => text.toWellFormed().replace(/\P{ASCII}+/gu, encodeURIComponent)
+  const oninput = ({ target }) => (confirm.disabled = escaped(target.value) !== escaped(name))
   const element = dialog(`${action} ${name}`, [h("p.muted", effect), fields,
     field(`Type ${name} to confirm`, { oninput }), status], action, submit, "danger")
   const confirm = element.querySelector(".danger")

@@ -1,6 +1,7 @@
 // @ts-check
 // The live listing of a folder, and its usage.
 import { getStreams, listStreams, request } from "./api.js"
+import { liveSignal } from "./connection.js"
 import { sleep } from "./dom.js"
 
 const ENTRIES_MAX = 200, COUNTED_PAGES_MAX = 10, EVENT_BYTES_MAX = 1 << 20, SILENCE_TIMEOUT = 35_000
@@ -11,9 +12,8 @@ const ENTRIES_MAX = 200, COUNTED_PAGES_MAX = 10, EVENT_BYTES_MAX = 1 << 20, SILE
  */
 export async function followFolder(query, signal, receive) {
   for (; !signal.aborted; await sleep(2000)) {
-    if (document.hidden) continue // A browser has only six connections to a server with HTTP/1.1.
-    const hidden = new AbortController(), open = AbortSignal.any([signal, hidden.signal]), utf8 = new TextDecoder()
-    document.addEventListener("visibilitychange", () => hidden.abort(), { signal: open })
+    if (liveSignal().aborted) continue
+    const done = new AbortController(), open = AbortSignal.any([signal, liveSignal(), done.signal]), utf8 = new TextDecoder()
     try {
       const { parts } = await request(`/v1/streams?${new URLSearchParams({ ...query, live: "sse" })}`,
         { signal: open, live: true, timeout: SILENCE_TIMEOUT })
@@ -32,7 +32,7 @@ export async function followFolder(query, signal, receive) {
     } catch {
       if (!signal.aborted) receive({ kind: "lost" })
     }
-    hidden.abort()
+    done.abort()
   }
 }
 

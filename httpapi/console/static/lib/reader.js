@@ -1,6 +1,7 @@
 // @ts-check
 // Reads the messages of a stream in both directions, with their numbers and times.
 import { request, streamPath } from "./api.js"
+import { liveSignal } from "./connection.js"
 import { sleep, toast } from "./dom.js"
 import { isJSON, isText, slices, split } from "./messages.js"
 
@@ -23,9 +24,14 @@ export class Reader {
     this.report = report
   }
 
-  /** get repeats a request after temporary errors. @param {any} query @returns {Promise<Chunk>} */
+  /**
+   * get repeats a request after temporary errors. If the tab may not read live, a plain read follows a pause instead.
+   * A hidden tab reads nothing. @param {any} query @returns {Promise<Chunk>}
+   */
   async get(query) {
-    for (const { signal } = this; ; await sleep(1000)) {
+    for (; ; await sleep(1000)) {
+      while (document.hidden && !this.signal.aborted) await sleep(250)
+      const signal = query.live ? AbortSignal.any([this.signal, liveSignal()]) : this.signal
       try {
         const url = `${streamPath(this.stream.name)}?${new URLSearchParams(query)}`
         const chunk = await request(url, { signal, timeout: READ_TIMEOUT })
@@ -33,8 +39,8 @@ export class Reader {
         return chunk
       } catch (error) {
         const { status = 500 } = /** @type {RequestError} */ (error)
-        if (signal.aborted || (status < 500 && status !== 429)) throw error
-        this.report("Reconnecting")
+        if (this.signal.aborted || (status < 500 && status !== 429)) throw error
+        if (!signal.aborted) this.report("Reconnecting")
         delete query.live // The next response then comes at once.
       }
     }
@@ -57,7 +63,7 @@ export class Reader {
       this.report((this.state = headers.has("Stream-Up-To-Date") ? "Live" : "Catching up"))
       yield chunk
       if (headers.has("Stream-Closed")) return this.report("Closed")
-      longPoll = { live: "long-poll", ...(cursor && { cursor }) }
+      longPoll = this.state === "Live" ? { live: "long-poll", ...(cursor && { cursor }) } : {}
     }
   }
 

@@ -1,7 +1,7 @@
 // The live tail. It keeps a limited number of messages, and draws the newest ones a few times per second.
 // When the user scrolls, it pauses and draws a window of the kept messages, which moves by pages.
 import { getStreams, request, streamPath } from "./api.js"
-import { badge, button, choice, dialog, empty, field, fill, h, refill, search, sleep, toast } from "./dom.js"
+import { badge, button, choice, dialog, empty, field, fill, h, refill, sleep, toast } from "./dom.js"
 import { bytes, count } from "./format.js"
 import { generatedText, isJSON, isText, limitMarks, row } from "./messages.js"
 import { isBefore, Reader, START_OFFSET } from "./reader.js"
@@ -19,7 +19,8 @@ export class Tail {
   newerButton = button("Newer messages", () => this.showNewer())
   startNote = h("small")
   output = h("div.tail", { tabindex: 0, role: "log", "aria-live": "off", "aria-label": "Messages",
-    onscroll: () => this.scrolled(this.output.scrollTop - this.top), onwheel: (e) => this.scrolled(e.deltaY) },
+    onscroll: () => this.scrolled(this.output.scrollTop - this.top), onwheel: (e) => this.scrolled(e.deltaY),
+    onscrollend: () => this.rememberPlace() },
   this.startNote, this.olderButton, this.list, this.newerButton)
   status = h("span", { role: "status" })
   footer = h("div.bar.row")
@@ -37,23 +38,27 @@ export class Tail {
   isBurst = false // more than a page has arrived between the last two timed drawings
   isAtStart = false // the stream has no message before the kept ones
   nextOffset // the offset after the kept messages; unknown in the middle of a response
-  filter = search("Filter", () => this.redraw())
+  marked // the number of a message to point out
   pauseButton = button("Pause", () => this.paused ? this.resume() : this.accept(0))
   latestButton = button("Latest", () => this.openLatest())
 
-  constructor(stream, signal) {
-    Object.assign(this, { stream, signal, json: isJSON(stream.content_type) })
+  // Without a position in the address or in start, the tail follows the end.
+  constructor(stream, place, start) {
+    Object.assign(this, { stream, place, signal: place.signal, json: isJSON(stream.content_type) })
     const names = [this.json ? "JSON" : "Messages", "Text", "Hex"]
-    this.view = isText(stream.content_type) ? names[0] : "Hex"
-    const views = choice("Format", names, (view) => {
+    const [views, selected] = place.choice("Format", names, (view) => {
       this.view = view
       this.rows.clear()
       this.redraw()
-    }, this.view)
+    }, isText(stream.content_type) ? names[0] : "Hex")
+    this.view = selected
+    this.filter = place.search("filter", "Filter", () => this.redraw())
     this.element = h("section.card", { "aria-label": "Live tail" },
       h("div.bar.row", this.status, views, this.filter, this.latestButton, this.pauseButton,
         button("Jump", () => this.askPosition())), this.output, this.announcement, this.footer)
-    this.open(stream.recent_offset, Infinity)
+    const position = place.query.get("at") ?? start
+    if (position) this.seek(position)
+    else this.open(stream.recent_offset, Infinity)
   }
 
   get paused() { return this.remaining !== Infinity }
@@ -66,6 +71,7 @@ export class Tail {
   accept(messages) {
     this.remaining = messages
     this.resumesAtEnd = false
+    if (!this.paused) this.place.set({ at: undefined })
     this.continueReading?.()
     fill(this.pauseButton, this.paused ? "Resume" : "Pause")
     this.drawSoon()
@@ -80,6 +86,25 @@ export class Tail {
     this.open((await getStreams({ name: this.stream.name })).recent_offset, Infinity)
   }
 
+  // seek shows the page that begins at an offset or a position.
+  seek(position) {
+    const [, number] = /^index:(\d+)$/.exec(position) ?? []
+    this.open(position, this.pageMessages, number && { number: Number(number), bytesBefore: 0 })
+    this.place.set({ at: position })
+  }
+
+  // rememberPlace puts the first visible message into the address.
+  rememberPlace() {
+    const { top } = this.output.getBoundingClientRect()
+    const [m] = (this.paused && [...this.rows].find(([, element]) => element.getBoundingClientRect().bottom > top + 1)) || []
+    if (m?.append) this.place.set({ at: `index:${m.number}` })
+  }
+
+  mark(number) {
+    this.marked = number
+    this.drawSoon()
+  }
+
   askPosition() {
     const now = new Date(Date.now() - new Date().getTimezoneOffset() * 60_000).toISOString().slice(0, 19)
     const kinds = {
@@ -91,12 +116,10 @@ export class Tail {
       fill(input, field(kind, { name: kind, required: true, autofocus: true, ...kinds[kind][0] }, kinds[kind][1]))
     show("Time")
     dialog("Jump", [choice("Jump to", Object.keys(kinds), show), input], "Jump", async (values) => {
-      const number = values.Number && Number(values.Number)
-      const offset = values.Offset?.trim() ?? (values.Time ? `time:${new Date(values.Time).toISOString()}` : `index:${number}`)
+      const offset = values.Offset?.trim() ??
+        (values.Time ? `time:${new Date(values.Time).toISOString()}` : `index:${Number(values.Number)}`)
       const { bytes } = await request(`${streamPath(this.stream.name)}?${new URLSearchParams({ offset })}`)
-      if (bytes.length > (this.json ? "[]".length : 0)) {
-        return this.open(offset, this.pageMessages, number && { number, bytesBefore: 0 })
-      }
+      if (bytes.length > (this.json ? "[]".length : 0)) return this.seek(offset)
       toast("No message follows this position. The tail shows the end.")
       await this.openLatest()
     })
@@ -323,6 +346,7 @@ export class Tail {
   // drawRows does not touch rows that stay, so they keep their focus and remain open.
   drawRows(messages) {
     this.rows = new Map(messages.map((m) => [m, this.rows.get(m) ?? row(m, this.view)]))
+    for (const [m, element] of this.rows) element.ariaCurrent = m.number === this.marked ? "true" : null
     const wanted = new Set(this.rows.values())
     for (const child of [...this.list.children]) if (!wanted.has(child)) child.remove()
     let next = this.list.firstChild

@@ -27,7 +27,7 @@ export default function access() {
 export const signInPage = () => [heading("Sign in", !session.auth_required ? "This page needs the admin token."
   : session.callers.length ? "You have no permission for this page." : "This server requires a key."), signInForm()]
 
-const submit = ({ token }) => signIn(token.trim()).then(() => go())
+const submit = ({ token }) => signIn(token).then(() => go())
 const tokenField = () => field(session.auth_required ? "Key or admin token" : "Admin token",
   { name: "token", type: "password", required: true }, "Only this tab stores it, until you close the tab.")
 const tokenHint = () => h("p.muted", "The admin token is in the file ", h("code", "admin-token"),

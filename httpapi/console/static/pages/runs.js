@@ -1,6 +1,6 @@
 import { may } from "../lib/api.js"
 import { userText } from "../lib/conversation.js"
-import { badge, button, dialog, displayName, empty, h, heading, refill, search, streamLink, table, toast } from "../lib/dom.js"
+import { badge, button, dialog, displayName, empty, h, heading, refill, streamLink, table, toast } from "../lib/dom.js"
 import { count, number, wholeDuration } from "../lib/format.js"
 import { attemptOf, RunList, stateOf, stopRun } from "../lib/runs.js"
 import { breadcrumbs } from "./streams.js"
@@ -13,8 +13,8 @@ const states = {
 }
 const label = (run) => states[stateOf(run)][0]
 
-export default async function runs({ argument, poll, signal }) {
-  const folder = argument.replace(/\/?$/, "/"), list = new RunList(folder, signal), title = h("div"), content = h("div")
+export default async function runs({ place, poll, signal }) {
+  const folder = place.argument.replace(/\/?$/, "/"), list = new RunList(folder, signal), title = h("div"), content = h("div")
   const matching = () => list.runs.filter((run) =>
     `${displayName(run.chat)} ${run.answerId} ${label(run)}`.toLowerCase().includes(filter.value.trim().toLowerCase()))
   const update = async () => {
@@ -30,7 +30,7 @@ export default async function runs({ argument, poll, signal }) {
       : empty("No runs", list.runs.length ? "No run matches the search." : "A run appears here until it has ended."),
     all.length > SHOWN_MAX && h("div.bar", h("small", `These are the oldest ${SHOWN_MAX} of ${number(all.length)}. Search to find others.`)))
   }
-  const filter = search("Search by chat, answer or state", draw)
+  const filter = place.search("search", "Search by chat, answer or state", draw)
   await poll(update, 3000)
   return [title, h("div.card", h("div.bar.row", filter), content)]
 }

@@ -1,11 +1,12 @@
 import { getCluster } from "../lib/api.js"
-import { badge, choice, empty, fill, h, heading, search, table } from "../lib/dom.js"
+import { badge, empty, fill, h, heading, table } from "../lib/dom.js"
 
 const isChanged = (setting) => !/^(default|not set)/.test(setting.source)
 
-export default async function settings() {
-  const config = await getCluster("config"), list = h("div"), input = search("Search settings", () => show(scope))
-  let scope
+export default async function settings({ place }) {
+  const config = await getCluster("config"), list = h("div")
+  const input = place.search("search", "Search settings", () => show(scope))
+  let [scopes, scope] = place.choice("Scope", ["All", "Changed"], show)
   function show(selected) {
     scope = selected
     const rows = config.settings.filter((s) => s.key.includes(input.value.trim()) && (scope === "All" || isChanged(s)))
@@ -15,9 +16,9 @@ export default async function settings() {
       Source: (s) => isChanged(s) ? badge(s.source, "accent") : h("span.muted", s.source),
     }) : empty("No settings", "No setting matches the search."))
   }
-  show("All")
+  show(scope)
   return [
     heading("Settings", `Node ${config.node_id}, profile ${config.profile}. The server does not send secrets.`),
-    h("div.card", h("div.bar.row", input, choice("Scope", ["All", "Changed"], show)), list),
+    h("div.card", h("div.bar.row", input, scopes), list),
   ]
 }

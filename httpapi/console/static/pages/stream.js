@@ -1,19 +1,23 @@
-import { getStreams, listStreams, may, request, streamPath, write } from "../lib/api.js"
+import { getStreams, listStreams, may, request, session, streamPath, write } from "../lib/api.js"
+import { findStream } from "../lib/chat.js"
 import { ConversationCard, userText } from "../lib/conversation.js"
 import {
-  body, button, card, choice, confirmByName, dialog, empty, errorBox, facts, field, fill, form, go, h, heading, refill,
-  snippet, streamLink, table,
+  body, button, card, confirmByName, dialog, displayName, empty, errorBox, facts, field, fill, form, go, h, heading, refill,
+  snippet, streamLink, table, toast,
 } from "../lib/dom.js"
+import { headerValue } from "../lib/errors.js"
+import { failureBanner, findFailure } from "../lib/failure.js"
 import { bytes, curl, duration, expiry, quote, relative } from "../lib/format.js"
 import { isJSON } from "../lib/messages.js"
-import { subscriptionLink, subscriptionState } from "../lib/subscription.js"
+import { getSubscription, subscriptionLink, subscriptionState } from "../lib/subscription.js"
 import { Tail } from "../lib/tail.js"
-import { breadcrumbs, createAndOpen, deleteStream, stateBadge } from "./streams.js"
+import { breadcrumbs, createAndOpen, createStream, deleteStream, stateBadge } from "./streams.js"
 
 const DOWNLOAD_BYTES_MAX = 256 << 20
 
-export default async function stream({ argument, signal, poll }) {
-  let s = await getStreams({ name: argument }), selected = "Settings"
+export default async function stream({ place, signal, poll }) {
+  let s = await findStream(place.argument, signal)
+  if (!s) return missing(place.argument, signal, poll)
   const mayHere = (action) => s.actions.includes(action)
   const subtitle = h("span"), details = h("div")
   const tabs = {
@@ -24,15 +28,35 @@ export default async function stream({ argument, signal, poll }) {
     Subscriptions: s.subscriptions && (() => subscriptions(s)),
   }
   const show = (tab) => fill(details, tabs[(selected = tab)]())
+  let [tabSwitch, selected] = place.choice("Details", Object.keys(tabs).filter((tab) => tabs[tab]), show)
+  show(selected)
   const closeButton = button("Close", () => close(s), "danger"), appendCard = appendForm(s, signal)
   await poll(async () => {
-    s = await getStreams({ name: s.name })
+    const current = await findStream(s.name, signal)
+    if (current?.created_at !== s.created_at) {
+      if (current) toast("The stream was deleted and created again.")
+      place.set({ at: undefined })
+      return go()
+    }
+    s = current
     fill(subtitle, s.labels?.title && [h("strong", userText(s.labels.title)), " · "], `${s.content_type} · ${bytes(s.size_bytes)}`,
       s.last_write_at && [" · last write ", relative(s.last_write_at)])
     if (s.closed) for (const element of [closeButton, appendCard]) element.remove()
     if (selected !== "Forks") refill(details, tabs[selected]())
   })
-  const tail = new Tail(s, signal), conversation = new ConversationCard(signal), conversationAlert = errorBox()
+  const id = place.query.get("subscription"), banner = h("div.stack"), failureAlert = errorBox()
+  let failure, tail
+  if (id) {
+    await poll(async () => {
+      const subscription = await getSubscription(id)
+      failure = findFailure(subscription, s.name)
+      refill(banner, failureBanner(subscription, failure, (position) => tail.seek(position)))
+      tail?.mark(failure?.index)
+    }, 5000, failureAlert)
+  }
+  tail = new Tail(s, place, failure?.position)
+  tail.mark(failure?.index)
+  const conversation = new ConversationCard(signal), conversationAlert = errorBox()
   // The page does not wait for it, because a long chat takes many requests.
   if (isJSON(s.content_type) && !s.compact) poll(() => conversation.update(s), 500, conversationAlert)
   return [
@@ -42,10 +66,19 @@ export default async function stream({ argument, signal, poll }) {
       mayHere("delete") && !s.compact && button("Trim", () => trim(s), "danger"),
       mayHere("close") && !s.closed && closeButton,
       mayHere("delete") && button("Delete", () => deleteStream(s.name), "danger")),
-    conversationAlert, conversation.element,
+    failureAlert, banner, conversationAlert, conversation.element,
     mayHere("append") && !s.closed ? h("div.split", tail.element, appendCard) : tail.element,
-    h("div.card", h("div.bar", choice("Details", Object.keys(tabs).filter((tab) => tabs[tab]), show)), details),
+    h("div.card", h("div.bar", tabSwitch), details),
   ]
+}
+
+function missing(name, signal, poll) {
+  poll(async () => await findStream(name, signal) && go())
+  return [heading(breadcrumbs(name)), h("section.card.empty", h("h2", "This stream does not exist"),
+    h("p", "It was deleted, has expired or was never created.", session.auth_required && " Or your key may not read it.",
+      " It appears here as soon as it exists."),
+    h("div.row", button("Search for this prefix", () => go(`#/streams/${name}`)),
+      may("create") && button("Create stream", () => createStream(name), "primary")))]
 }
 
 function appendForm({ name, content_type: type }, signal) {
@@ -97,7 +130,8 @@ const producers = (s) => s.producers.length
   : empty("No producers", "Writers that send Producer-Id appear here.")
 
 const subscriptions = (s) => s.subscriptions.length
-  ? [table("Subscriptions", s.subscriptions, { Subscription: (l) => h("p", subscriptionLink(l)), State: subscriptionState,
+  ? [table("Subscriptions", s.subscriptions, { Subscription: (l) => h("p", subscriptionLink(l)),
+    State: (l) => [subscriptionState(l), l.attempts > 0 && streamLink(s.name, "Show the message", { subscription: l.id })],
     Lag: (l) => bytes(l.lag_bytes), Acknowledged: (l) => h("code", l.acked_offset) }), truncated(s.more_subscriptions)]
   : empty("No subscriptions", "The consumers and webhooks of this stream appear here.")
 
@@ -117,17 +151,18 @@ function forkList(name, signal) {
   return list
 }
 
-const fork = (s) => dialog(`Fork ${s.name}`, [
-  field("Name of the fork", { name: "name", value: `${s.name}-fork`, required: true }),
+const fork = (s) => dialog(`Fork ${displayName(s.name)}`, [
+  field("Name of the fork", { name: "name", value: `${displayName(s.name)}-fork`, required: true }),
   field("Offset", { name: "offset" }, "Optional. The fork has the data before this offset, or else all data."),
-], "Fork", ({ name, offset }) => createAndOpen(name, { "Content-Type": s.content_type,
-  "Stream-Forked-From": streamPath(s.name), ...(offset && { "Stream-Fork-Offset": offset }) }))
+], "Fork", async ({ name, offset }) => createAndOpen(name, { "Content-Type": s.content_type,
+  "Stream-Forked-From": streamPath(s.name), ...(offset && { "Stream-Fork-Offset": headerValue("offset", offset) }) }))
 
-const close = (s) => confirmByName("Close stream", s.name, "The stream never accepts appends again. Its data remains.",
+const close = (s) => confirmByName("Close stream", displayName(s.name),
+  "The stream never accepts appends again. Its data remains.",
   () => write("POST", s.name, { "Stream-Closed": "true" }).then(() => go()))
 
-const trim = (s) => confirmByName("Trim", s.name, "All data before the offset is deleted.",
-  ({ offset }) => write("PATCH", s.name, { "Stream-Earliest-Offset": offset }).then(() => go()),
+const trim = (s) => confirmByName("Trim", displayName(s.name), "All data before the offset is deleted.",
+  async ({ offset }) => write("PATCH", s.name, { "Stream-Earliest-Offset": headerValue("offset", offset) }).then(() => go()),
   field("Offset", { name: "offset", required: true },
     `Select the time of a message to see its offset. The last offset, ${s.next_offset}, deletes all data.`))
 
@@ -147,6 +182,7 @@ async function download(s, signal) {
   }
   // A blob has the origin of the console. With the type of the stream, it could run scripts.
   const href = URL.createObjectURL(new Blob(json ? ["[", ...parts, "]"] : parts, { type: "application/octet-stream" }))
-  h("a", { href, download: s.name + (json ? ".json" : s.content_type.startsWith("text/") ? ".txt" : ".bin") }).click()
+  const extension = json ? ".json" : s.content_type.startsWith("text/") ? ".txt" : ".bin"
+  h("a", { href, download: displayName(s.name) + extension }).click()
   setTimeout(() => URL.revokeObjectURL(href), 60_000)
 }

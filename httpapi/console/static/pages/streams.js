@@ -1,4 +1,5 @@
 import { creatablePrefix, escapeName, may, mayDeleteFolder, write } from "../lib/api.js"
+import { liveSignal } from "../lib/connection.js"
 import { deleteFolder } from "../lib/deletion.js"
 import {
   badge, button, confirmByName, dialog, displayName, empty, field, go, h, heading, icon, refill, search, streamLink,
@@ -26,11 +27,15 @@ export function breadcrumbs(name) {
     h("span.muted", " / ")])
 }
 
-export default async function streams({ argument: prefix, poll, signal }) {
+export default async function streams({ place, poll, signal }) {
   const list = h("div"), title = h("div", heading("Streams")), state = h("span", { role: "status" })
-  let starts = [{ after: "", name: "" }] // of each page up to the current one
+  const names = place.query.getAll("last")
+  let prefix = place.argument
+  // starts has the start of each page up to the current one, because a listing cannot go backwards.
+  let starts = [{ after: "", name: "" }, ...place.query.getAll("after").map((after, i) => ({ after, name: names[i] ?? "" }))]
   let listing, opened, usage, countsAll, countDue, timer, chats = new Map()
   const open = async () => {
+    place.set({ after: starts.slice(1).map((s) => s.after), last: starts.slice(1).map((s) => s.name) }, prefix)
     opened?.abort()
     opened = new AbortController()
     const next = new Listing(prefix, starts.at(-1), AbortSignal.any([signal, opened.signal]), label.value.trim())
@@ -74,7 +79,7 @@ export default async function streams({ argument: prefix, poll, signal }) {
       isPartial && !countsAll && button("Count all", () => (countsAll = true, open())),
       folder && folder === prefix && mayDeleteFolder(folder) && button("Delete folder", () => deleteFolder(prefix), "danger"),
       may("create") && button("Create stream", () => createStream(folderOf(prefix) || creatablePrefix()), "primary")))
-    refill(state, listing.isLive ? badge("Live", "ok") : badge("Connecting"))
+    refill(state, listing.isLive ? badge("Live", "ok") : badge(liveSignal().aborted ? "Polling" : "Connecting"))
     const all = [...listing.entries.values()], innerNames = findInner(listing.query.label ? [] : all)
     const shown = all.filter((s) => inner.isShown || !innerNames.has(s.name))
     refill(list, listing.query.label && !all.length ? empty("No streams", "No stream has this label.")
@@ -88,10 +93,9 @@ export default async function streams({ argument: prefix, poll, signal }) {
     prefix = escapeName(input.value)
     starts = starts.slice(0, 1)
     usage = countsAll = undefined
-    history.replaceState(null, "", `#/streams/${prefix}`)
     open().catch((error) => toast(error.message))
-  }, prefix)
-  const label = search("Label, such as state=running", () => {
+  }, displayName(prefix))
+  const label = place.search("label", "Label, such as state=running", () => {
     starts = starts.slice(0, 1)
     open().catch((error) => toast(error.message))
   })
@@ -105,7 +109,7 @@ export default async function streams({ argument: prefix, poll, signal }) {
 }
 
 function entries(rows, prefix, usage, chats) {
-  if (!rows.length) return empty("No streams", prefix ? `No name begins with ${prefix}.` : "New streams appear here.")
+  if (!rows.length) return empty("No streams", prefix ? `No name begins with ${displayName(prefix)}.` : "New streams appear here.")
   rows.sort((a, b) => !a.folder - !b.folder || (a.name < b.name ? -1 : 1))
   const short = (s) => displayName(s.name.split("/").slice(prefix.split("/").length - 1).join("/") || s.name)
   const blankForFolders = (cell) => (s) => s.folder ? "" : cell(s)
@@ -125,27 +129,28 @@ function entries(rows, prefix, usage, chats) {
     TTL: rows.some(expiry) && blankForFolders(expiry),
     Lease: rows.some((s) => s.lease_seconds) && blankForFolders((s) => duration(s.lease_seconds)),
     Actions: may("delete") && ((s) => h("div.row", (s.folder ? mayDeleteFolder(s.name) : s.actions?.includes("delete")) &&
-      button("Delete", () => (s.folder ? deleteFolder : deleteStream)(s.name), "danger", s.name))),
+      button("Delete", () => (s.folder ? deleteFolder : deleteStream)(s.name), "danger", displayName(s.name)))),
   })
 }
 
-export function createStream(value) {
+export function createStream(suggested) {
   const types = ["application/json", "text/plain", "application/octet-stream"]
   dialog("Create a stream", [
-    field("Name", { name: "name", value, required: true, placeholder: "chat/room-1" }),
+    field("Name", { name: "name", value: displayName(suggested), required: true, placeholder: "chat/room-1" }),
     h("label", "Content type", h("select", { name: "type" }, types.map((type) => h("option", type)))),
     field("TTL in seconds", { name: "ttl", type: "number", min: 1 }, "Optional. An unused stream then expires."),
   ], "Create", ({ name, type, ttl }) =>
     createAndOpen(name, { "Content-Type": type, ...(ttl && { "Stream-TTL": ttl }) }))
 }
 
+// Without the condition, PUT also succeeds if the stream exists.
 export const createAndOpen = (name, headers) =>
-  write("PUT", name, headers).then(() => go(`#/stream/${escapeName(name)}`))
+  write("PUT", name, { ...headers, "If-None-Match": "*" }).then(() => go(`#/stream/${escapeName(name)}`))
 
 export function deleteStream(name) {
-  confirmByName("Delete", name, "The stream and its data are deleted. Forks keep their data.", async () => {
+  confirmByName("Delete", displayName(name), "The stream and its data are deleted. Forks keep their data.", async () => {
     await write("DELETE", name)
-    toast(`Deleted ${name}.`)
+    toast(`Deleted ${displayName(name)}.`)
     go(`#/streams/${folderOf(name)}`)
   })
 }

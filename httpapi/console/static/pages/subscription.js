@@ -49,7 +49,7 @@ function streamTable(subscription) {
   }
   const more = Math.max(all.length, subscription.pending_streams ?? 0) - rows.length
   return [table("Streams", rows, {
-    Stream: (s) => h("p", streamLink(s.path)),
+    Stream: (s) => h("p", streamLink(s.path, undefined, s.attempts && { subscription: subscription.id })),
     Position: (s) => s.index?.toString(),
     Lag: (s) => s.lag === undefined ? undefined : count(s.lag, "message"),
     State: streamState,
@@ -58,8 +58,8 @@ function streamTable(subscription) {
   }), h("p.bar.muted", more > 0 && `And ${count(more, "more stream")}. `, "The position is the index of the next message to handle.")]
 }
 
-export default async function subscription({ argument, poll }) {
-  const id = decodeURIComponent(argument), content = h("div.stack"), actions = h("div.row")
+export default async function subscription({ place, poll }) {
+  const id = decodeURIComponent(place.argument), content = h("div.stack.current"), actions = h("div.row.current")
   const update = async () => {
     const s = await getSubscription(id), pending = s.pending_streams ?? s.streams.filter((l) => l.pending).length
     refill(actions, pauseButton(s, update))

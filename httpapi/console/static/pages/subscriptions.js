@@ -44,11 +44,11 @@ const problems = (s) => problemsOf(s).map((p) => p.kind === "delivery"
   ? [h("p", s.last_error), h("small", count(s.retries, "attempt"), s.next_attempt_at && [", next ", relative(s.next_attempt_at)])]
   : h("p", p.text))
 
-export default async function subscriptions({ argument: after, poll }) {
-  const list = h("div.card")
+export default async function subscriptions({ place, poll }) {
+  const list = h("div.card.current")
   let first // The problems at the time of loading come first. A later change of the order would move the buttons.
   const update = async () => {
-    const { subscriptions: page, next } = await listSubscriptions(after)
+    const { subscriptions: page, next } = await listSubscriptions(place.query.get("after") ?? "")
     first ??= new Set(page.filter(needsAttention).map((s) => s.id))
     page.sort((a, b) => first.has(b.id) - first.has(a.id))
     refill(list, page.length ? [overview(page), table("Subscriptions", page, {
@@ -62,7 +62,7 @@ export default async function subscriptions({ argument: after, poll }) {
       Actions: (s) => h("div.row", awaitsWake(s) && button("Wake", () => wake(s), "plain", s.id), pauseButton(s, update),
         button("Delete", () => remove(s), "danger", s.id)),
     })] : empty("No subscriptions", "A subscription appears here when its first worker starts, or when you create a webhook."),
-    next && h("p.bar", h("a", { href: `#/subscriptions/${next}` }, "Next page")))
+    next && h("p.bar", h("a", { href: `#/subscriptions?${new URLSearchParams({ after: next })}` }, "Next page")))
   }
   await poll(update)
   return [heading("Subscriptions", "A subscription tracks how far a consumer or a webhook has got in each stream."), list]
