@@ -4,6 +4,7 @@ import { headerValue, refusal } from "./errors.js"
 
 // A tab can have a key and an admin token. session merges their responses from /ui/session. callers has the
 // owner of each valid credential.
+/** @type {any} */
 export const session = { callers: [], other_nodes: [] }
 export let activeOrigin = location.origin // changes when a node fails
 let keysWithoutAdmin = []
