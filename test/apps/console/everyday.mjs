@@ -118,6 +118,12 @@ assert.equal((await read("__ds/subscriptions/mailer?view=lag")).streams[0].index
 await see("mailer is not failing on this stream")
 await page.locator(".message[aria-current]").waitFor({ state: "detached" })
 
+// A subscription with workers is not deleted.
+await work({ max_streams: 1, wait_ms: 0 })
+await open("subscriptions", "mailer")
+await click("Delete mailer")
+await refused("to confirm", "mailer", "mailer still has workers")
+
 // A reload and Back return to the same place.
 await open(`stream/${name}`, "400 messages received")
 await click("Jump")

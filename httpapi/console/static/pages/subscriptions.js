@@ -1,7 +1,7 @@
 import { button, confirmByName, empty, go, h, heading, refill, table, toast } from "../lib/dom.js"
 import { count, duration, relative } from "../lib/format.js"
 import {
-  change, isGroup, kindOf, listSubscriptions, pauseButton, problemsOf, subscriptionLink, subscriptionState,
+  change, getSubscription, isGroup, kindOf, listSubscriptions, pauseButton, problemsOf, subscriptionLink, subscriptionState,
 } from "../lib/subscription.js"
 
 // Workers that fetch never claim the wake of a pull-wake subscription.
@@ -11,7 +11,7 @@ const presentWorkers = (s) => (s.worker_count ?? 0) - (s.absent_workers ?? 0)
 
 // A worker that restarts creates its subscription again, from the start of each stream.
 async function deleteUnlessInUse(s) {
-  const current = await api.json(pathOf(s.id))
+  const current = await getSubscription(s.id)
   if (current.workers?.some((worker) => !worker.absent)) {
     throw new Error(`${s.id} still has workers, which would repeat all its messages after a restart. Stop them first, ` +
       "or pause it. If they were killed, use mainstem subscription delete with --force.")
