@@ -171,7 +171,9 @@ func TestPartsCountForRatesLikeSingleAppends(t *testing.T) {
 }
 
 func TestPaddingCountsForTheByteRate(t *testing.T) {
-	s := newNode(t).serve(httpapi.Config{ClientBytesPerSecond: 1, BodyBytesMax: 5000})
+	n, now := newNode(t), time.Now()
+	n.now = func() time.Time { return now }
+	s := n.serve(httpapi.Config{ClientBytesPerSecond: 5000})
 	for _, status := range []int{200, 200, 429} {
 		do(s, "POST", "/v1/appends", "[{}"+strings.Repeat(" ", 4000)+"]").want(t, status)
 	}
@@ -182,7 +184,9 @@ func TestRejectedPartsAndBodiesCountForRates(t *testing.T) {
 	got := share(t, n.serve(httpapi.Config{ClientRequestsPerSecond: 2}), slices.Repeat([]part{{"stream": "a"}}, 3))
 	wantResults(t, slices.Sorted(slices.Values(got)), "403 TICKET_INVALID", "403 TICKET_INVALID", "429 REQUEST_RATE")
 
-	cfg, large := httpapi.Config{ClientBytesPerSecond: 1, BodyBytesMax: 5000}, strings.Repeat("x", 4000)
+	now := time.Now()
+	n.now = func() time.Time { return now }
+	cfg, large := httpapi.Config{ClientBytesPerSecond: 5000}, strings.Repeat("x", 4000)
 	s := n.serve(cfg)
 	for _, want := range []string{"403 TICKET_INVALID", "429 BYTE_RATE"} {
 		wantResults(t, share(t, s, []part{{"stream": "a", "body": large}}), want)

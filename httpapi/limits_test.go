@@ -173,21 +173,27 @@ func TestRequestAndResponseBytesAreLimited(t *testing.T) {
 		return doRequest(s, r), body
 	}
 	do(s, "PUT", "/v1/stream/s", "", "Content-Type", "application/octet-stream").want(t, 201)
-	a, _ := put(3500, 3500)
+	now = now.Add(time.Minute) // A pause earns no more than one second's allowance.
+	a, _ := put(600, 600)
 	a.want(t, 204)
-	a, body := put(3500, 3500)
-	a.want(t, 429, "Retry-After", "4") // 3001 bytes are missing. The PUT counts as one byte.
+	a, body := put(600, 600)
+	a.want(t, 429, "Retry-After", "1")
 	if body.read > 0 {
 		t.Fatalf("%d bytes were read", body.read)
 	}
-	a, _ = put(3500, -1) // The limit is not used up, and the length is unknown.
+	a, _ = put(2900, -1) // The limit is not used up, and the length is unknown.
+	a.want(t, 204)
+	a, _ = put(3500, 3500)
+	a.want(t, 429, "Retry-After", "4")
+	now = now.Add(4 * time.Second)
+	a, _ = put(3500, 3500) // A larger body needs the whole allowance.
 	a.want(t, 204)
 	a, _ = put(1, 1)
-	a.want(t, 429, "Retry-After", "4")
+	a.want(t, 429, "Retry-After", "3")
 	now = now.Add(4 * time.Second)
 	do(s, "GET", "/v1/stream/s?offset=-1", "").want(t, 200)
 	do(s, "HEAD", "/v1/stream/s", "").want(t, 429, "Retry-After", "7")
-	wantMetric(t, s, `mainstem_http_errors_total{reason="BYTE_RATE"} 3`)
+	wantMetric(t, s, `mainstem_http_errors_total{reason="BYTE_RATE"} 4`)
 	now = now.Add(8 * time.Second)
 	do(s, "HEAD", "/v1/stream/s", "").want(t, 200)
 }

@@ -1,9 +1,8 @@
 package admit
 
 import (
+	"sync"
 	"time"
-
-	"golang.org/x/time/rate"
 
 	"mainstem/httpapi/problem"
 	"mainstem/internal/lru"
@@ -14,19 +13,25 @@ const (
 	// inactive for longest is removed first. If it returns, it starts with full limits.
 	limitedClientsMax = 16384
 	// clientRatesBytes is the usual memory of one of them.
-	clientRatesBytes = lru.EntryBytes + 320
+	clientRatesBytes = lru.EntryBytes + 160
 )
 
 // rates limits the requests and bytes per second of each client.
 type rates struct {
-	requests int // per second; 0 for no limit
-	bytes    int // per second, of request and response bodies; 0 for no limit
-	burst    int // of bytes; large enough for the largest body
-	now      func() time.Time
-	clients  lru.Cache[Client, *clientRates]
+	requests     int // per second; 0 for no limit
+	bytes        int // per second, of request and response bodies; 0 for no limit
+	bodyBytesMax int64
+	now          func() time.Time
+	clients      lru.Cache[Client, *clientRates]
 }
 
-type clientRates struct{ requests, bytes *rate.Limiter }
+type clientRates struct{ requests, bytes allowance }
+
+// allowance is a token bucket for one second. Unlike rate.Limiter, it admits a larger amount when it is full, and is then in debt.
+type allowance struct {
+	mu     sync.Mutex // guards fullAt
+	fullAt time.Time
+}
 
 // newRates returns nil if cfg limits no rate.
 func newRates(cfg Config) *rates {
@@ -35,7 +40,7 @@ func newRates(cfg Config) *rates {
 	}
 	return &rates{
 		requests: cfg.ClientRequestsPerSecond, bytes: int(cfg.ClientBytesPerSecond),
-		burst: int(max(cfg.ClientBytesPerSecond, cfg.BodyBytesMax)), now: cfg.Now,
+		bodyBytesMax: cfg.BodyBytesMax, now: cfg.Now,
 		clients: lru.Cache[Client, *clientRates]{BytesMax: limitedClientsMax * clientRatesBytes},
 	}
 }
@@ -47,9 +52,7 @@ func (p *Permit) CountBytes(n int) {
 		return
 	}
 	l := p.limits.rates
-	for now := l.now(); n > 0; n -= l.burst {
-		p.rates.bytes.ReserveN(now, min(n, l.burst))
-	}
+	p.rates.bytes.take(l.now(), n, l.bytes, true)
 }
 
 // of returns the rates of a client.
@@ -58,38 +61,39 @@ func (l *rates) of(who Client) *clientRates {
 	if r, ok := l.clients.Get(who); ok {
 		return r
 	}
-	r := &clientRates{rate.NewLimiter(rate.Inf, 0), rate.NewLimiter(rate.Inf, 0)}
-	if l.requests > 0 {
-		r.requests = rate.NewLimiter(rate.Limit(l.requests), l.requests)
-	}
-	if l.bytes > 0 {
-		r.bytes = rate.NewLimiter(rate.Limit(l.bytes), l.burst)
-	}
-	r, _ = l.clients.GetOrAdd(who, r, clientRatesBytes)
+	r, _ := l.clients.GetOrAdd(who, &clientRates{}, clientRatesBytes)
 	return r
 }
 
 // admit counts a request and its body. It counts at least one byte, so that it refuses a client that has none left.
 func (l *rates) admit(r *clientRates, cost Cost) error {
 	now := l.now()
-	if wait := take(r.requests, now, cost.Requests); wait > 0 {
+	if wait := r.requests.take(now, cost.Requests, l.requests, false); wait > 0 {
 		return problem.RequestRate.After(wait)
 	}
-	if cost.BodyBytes > int64(l.burst) {
+	if cost.BodyBytes > l.bodyBytesMax {
 		return nil // The handler rejects the body as too large.
 	}
-	if wait := take(r.bytes, now, int(max(cost.BodyBytes, 1))); wait > 0 {
+	if wait := r.bytes.take(now, int(max(cost.BodyBytes, 1)), l.bytes, false); wait > 0 {
 		return problem.ByteRate.After(wait)
 	}
 	return nil
 }
 
-// take takes n tokens, or returns how long it takes until the limiter has them.
-func take(l *rate.Limiter, now time.Time, n int) (wait time.Duration) {
-	r := l.ReserveN(now, n)
-	wait = r.DelayFrom(now)
-	if wait > 0 {
-		r.CancelAt(now)
+// take takes n tokens, or returns how long it takes until they are available. Tokens that are already spent are always taken.
+func (a *allowance) take(now time.Time, n, perSecond int, isSpent bool) (wait time.Duration) {
+	if perSecond == 0 || n == 0 {
+		return 0
 	}
-	return wait
+	cost := time.Duration(float64(n) * float64(time.Second) / float64(perSecond))
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.fullAt.Before(now) {
+		a.fullAt = now
+	}
+	if wait := a.fullAt.Sub(now) - max(time.Second-cost, 0); wait > 0 && !isSpent {
+		return wait
+	}
+	a.fullAt = a.fullAt.Add(cost)
+	return 0
 }
