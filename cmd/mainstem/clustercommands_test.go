@@ -32,6 +32,7 @@ func (f *operatedFake) Remove(_ context.Context, id string) error   { return f.n
 func (f *operatedFake) Transfer(_ context.Context, to string) error { return f.note("transfer " + to) }
 func (f *operatedFake) Join(_ context.Context, addr string) error   { return f.note("join " + addr) }
 
+func (*operatedFake) CheckSplit() error                   { return nil }
 func (f *operatedFake) WaitCurrent(context.Context) error { return f.err }
 
 // serveAdminAPI serves an admin API until the test ends. It returns the URL, and the environment with the

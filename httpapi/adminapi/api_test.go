@@ -43,6 +43,7 @@ func (f *fakeNode) record(change string) error {
 func (f *fakeNode) Remove(_ context.Context, id string) error   { return f.record("remove " + id) }
 func (f *fakeNode) Transfer(_ context.Context, to string) error { return f.record("transfer " + to) }
 func (f *fakeNode) Join(_ context.Context, addr string) error   { return f.record("join " + addr) }
+func (f *fakeNode) CheckSplit() error                           { return nil }
 func (f *fakeNode) WaitCurrent(context.Context) error           { return nil }
 func (f *fakeNode) RotateKey(context.Context) (string, error)   { return "k2", f.record("rotate") }
 func (f *fakeNode) Checks() []cluster.Check                     { return f.checks }

@@ -125,6 +125,10 @@ func (b *backups) create(w http.ResponseWriter, r *http.Request) {
 		problem.Write(w, r, problem.Damaged.Text("the replica of this node is damaged; use another node"))
 		return
 	}
+	if err := b.cluster.CheckSplit(); err != nil { // A later restore would prefer this backup to those with newer data.
+		problem.Write(w, r, problem.NotReady.Text(err.Error()+"; it makes no backups either"))
+		return
+	}
 	ctx := r.Context()
 	local, _ := strconv.ParseBool(r.URL.Query().Get(wire.ParamLocal))
 	if !local {

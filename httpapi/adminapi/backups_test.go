@@ -36,10 +36,12 @@ type backupNode struct {
 	dir    datadir.Dir
 	damage string
 	closed bool
+	split  error
 	wait   func(context.Context) error
 }
 
 func (n *backupNode) WaitCurrent(ctx context.Context) error { return n.wait(ctx) }
+func (n *backupNode) CheckSplit() error                     { return n.split }
 func (n *backupNode) Damage() string                        { return n.damage }
 func (n *backupNode) View() (*storage.View, error) {
 	if n.closed {
@@ -94,6 +96,17 @@ func TestBackupContainsTheDatabase(t *testing.T) {
 	_, b := newBackupNode(t)
 	if w := post(b.create, wire.BackupPath, ""); w.Code != http.StatusOK || !strings.Contains(w.Body.String(), "state") {
 		t.Fatalf("got %d %q", w.Code, w.Body)
+	}
+}
+
+func TestARestoredNodeThatRefusesClientsMakesNoBackup(t *testing.T) {
+	n, b := newBackupNode(t)
+	for _, n.split = range []error{cluster.ErrSplit, cluster.ErrSplitUnknown} {
+		for _, query := range []string{"", "?" + wire.ParamLocal + "=true"} {
+			if w := post(b.create, wire.BackupPath+query, ""); w.Code != 503 || !strings.Contains(w.Body.String(), "no backups") {
+				t.Fatalf("got %d %q", w.Code, w.Body)
+			}
+		}
 	}
 }
 

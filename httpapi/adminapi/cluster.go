@@ -26,6 +26,8 @@ type Cluster interface {
 	// member.
 	Join(ctx context.Context, gossipAddr string) error
 	WaitCurrent(ctx context.Context) error
+	// CheckSplit returns an error while a restored node refuses clients, because the original cluster may still run.
+	CheckSplit() error
 }
 
 func clusterRoutes(c Cluster, t Tier) []route {
