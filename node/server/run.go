@@ -29,6 +29,7 @@ import (
 	"mainstem/internal/logqueue"
 	"mainstem/internal/phase"
 	"mainstem/internal/resources"
+	"mainstem/internal/shell"
 	"mainstem/internal/tracing"
 	"mainstem/node"
 	"mainstem/node/settings"
@@ -349,7 +350,7 @@ func adviseRecovery(err error, dir string) error {
 	if !errors.Is(err, storage.ErrCorrupt) {
 		return err
 	}
-	arguments := dir
+	arguments := shell.Quote(dir)
 	if _, _, err := datadir.ReadIdentity(vfs.Default, datadir.Dir(dir)); errors.Is(err, storage.ErrCorrupt) {
 		arguments += " --node-id NODE --cluster-id CLUSTER (mainstem cluster status --url ANOTHER-NODE prints both)"
 	}

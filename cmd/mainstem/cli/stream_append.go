@@ -17,6 +17,7 @@ import (
 
 	"mainstem/client"
 	"mainstem/cmd/mainstem/migrate"
+	"mainstem/internal/shell"
 	"mainstem/internal/textfile"
 	"mainstem/node/settings"
 	"mainstem/stream"
@@ -227,7 +228,7 @@ func (a *streamAppend) readWhole(ctx context.Context, words []string) ([]byte, e
 }
 
 func creationAdvice(name string) string {
-	return "add --create, or create it with `mainstem stream create " + name + "`"
+	return "add --create, or create it with `" + shell.Command("mainstem stream create", name) + "`"
 }
 
 // createIfMissing creates the stream if --create is set. Later calls do nothing.

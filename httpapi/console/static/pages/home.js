@@ -164,7 +164,7 @@ function numbers(overview) {
 
 function firstSteps() {
   const type = "-H 'Content-Type: application/json'", message = `'{"text":"Hello"}'`
-  const name = `${creatablePrefix()}hello`, word = quote(name)
+  const name = `${creatablePrefix()}hello`, word = (name.startsWith("-") ? "-- " : "") + quote(name)
   const target = `--url ${activeOrigin}${session.base_path}${session.auth_required ? ' --token "$KEY"' : ""}`
   const examples = {
     curl: [curl(name, ["-X PUT", type]), curl(name, [type, `-d ${message}`]),
@@ -175,8 +175,8 @@ function firstSteps() {
       'await fetch(url, { method: "PUT", headers })',
       `await fetch(url, { method: "POST", headers, body: ${message} })`,
       'console.log(await (await fetch(url + "?offset=-1", { headers })).json())'],
-    CLI: [`create ${word} --content-type json`, `append ${word} ${message}`, `tail ${word}`]
-      .map((command) => `mainstem stream ${command} ${target}`),
+    CLI: [`create ${target} --content-type json ${word}`, `append ${target} ${word} ${message}`, `tail ${target} ${word}`]
+      .map((command) => `mainstem stream ${command}`),
   }
   const code = h("div"), show = (language) => fill(code, snippet(examples[language].join("\n")))
   show("curl")
