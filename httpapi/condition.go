@@ -171,7 +171,8 @@ func parseTags(h *header.Fields, field header.Field) (tags []stream.Tag, err err
 	if list == "" && field == header.IfMatchField { // probably an unset variable
 		return nil, problem.Invalid(field.String(), "is empty", "send a value, or omit the header")
 	}
-	for {
+	const tagsMax = 100
+	for range tagsMax + 1 {
 		list = strings.TrimLeft(list, " \t,")
 		if list == "" {
 			return tags, nil
@@ -188,6 +189,7 @@ func parseTags(h *header.Fields, field header.Field) (tags []stream.Tag, err err
 		}
 		list = rest
 	}
+	return nil, problem.Invalid(field.String(), "has more than 100 tags", "send the one that you expect")
 }
 
 // cutTag returns the first entity tag of a list without its quotes (RFC 9110 §8.8.3). A tag can contain commas.

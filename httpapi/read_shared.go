@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"mainstem/httpapi/body"
 	"mainstem/httpapi/folders"
 	"mainstem/httpapi/problem"
 	"mainstem/httpapi/request"
@@ -19,6 +20,8 @@ import (
 const (
 	pathReads    = "/v1/reads"
 	readPartsMax = 1000
+	// readPartValuesMax has room for the members and the label filters of a part.
+	readPartValuesMax = 32
 )
 
 // readPart is one live read in a shared request. It has either Stream and Offset, or Prefix.
@@ -87,14 +90,14 @@ func (p *readPart) target(base string) (path string, query url.Values, subject s
 func readPartsOf(c *request.Context) ([]readPart, error) {
 	defer c.Permit.RequestMemory.Release()
 	defer c.RecycleBody()
-	body, err := c.ReadBody()
+	text, err := c.ReadBody()
 	if err != nil {
 		return nil, err
 	}
-	if len(body) > sharedBytesMax {
+	if len(text) > sharedBytesMax || body.HasMoreValues(text, readPartsMax*readPartValuesMax) {
 		return nil, problem.SharedTooLarge
 	}
-	parts, err := parseParts[readPart](body, readPartsMax)
+	parts, err := parseParts[readPart](text, readPartsMax)
 	for _, p := range parts {
 		isStream := p.Stream != "" && p.Prefix == nil && p.Delimiter == "" && len(p.Label) == 0
 		isFolder := p.Prefix != nil && p.Stream == "" && p.Offset == ""

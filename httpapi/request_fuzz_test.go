@@ -19,6 +19,8 @@ var fuzzedHeaders = []string{
 	"Stream-Retention-Bytes", "Stream-Retention-Age", "Stream-Expected-Offset",
 	"Stream-TTL-After-Close", "Stream-Rules", "Stream-Labels",
 	"Stream-Earliest-Offset", "Producer-Id", "Producer-Epoch", "Producer-Seq", "X-Forwarded-Proto", "Cookie",
+	"Stream-Message-Id", "Stream-Message-Ids", "Stream-Lease", "Stream-Will", "Stream-Checkpoint", "Stream-Close-Reason",
+	"Stream-Incarnation", "Stream-Ticket", "Stream-Compact", "Accept-Encoding", "Last-Event-Id", "Access-Control-Request-Headers",
 }
 
 // Any path, query, header and body must be accepted, or rejected with a reason, but never cause
@@ -34,6 +36,13 @@ func FuzzRequestsCauseNoServerError(f *testing.F) {
 	f.Add(uint8(2), "__ds/subscriptions/a%20b", "", uint8(0), "application/json",
 		`{"type":"webhook","pattern":"**","webhook":{"url":"https://h/"}}`)
 	f.Add(uint8(3), "__ds/subscriptions/p/ack", "", uint8(2), "bearer 1.1", `{"acks":[{"stream":"s","offset":"0"}]}`)
+	for action, body := range map[string]string{
+		"fetch":  `{"worker":"w","wait_ms":0,"acks":[{"stream":"s","lease":1,"next_index":1,"error":"e"}]}`,
+		"skip":   `{"stream":"s","offset":"index:1"}`,
+		"rewind": `{"all":true,"offset":"time:2026-01-01T00:00:00Z"}`,
+	} {
+		f.Add(uint8(3), "__ds/subscriptions/g/"+action, "", uint8(0), "application/json", body)
+	}
 	n := newNode(f)
 	at := time.Unix(1_900_000_000, 0)
 	n.now = func() time.Time { return at }
@@ -42,6 +51,7 @@ func FuzzRequestsCauseNoServerError(f *testing.F) {
 		Subscriptions: n, Webhooks: &fakeWebhooks{},
 		LongPollTimeout: time.Nanosecond, SSEReconnectInterval: time.Nanosecond, BodyBytesMax: 1 << 16,
 	})
+	do(s, "PUT", groupPath, fetchGroup).want(f, 201)
 	f.Fuzz(func(t *testing.T, method uint8, path, query string, header uint8, value, body string) {
 		r, err := http.NewRequest(methods[int(method)%len(methods)], "http://h/v1/stream/"+path+"?"+query, strings.NewReader(body))
 		if err != nil || strings.Contains(query, "live=") { // Live reads never end, because the clock does not advance.

@@ -113,7 +113,7 @@ func (f Filter) headersOfProxies(h http.Header) (names []string) {
 // have the address of a trusted proxy, for example on the same machine.
 func (f Filter) filterPreflight(h http.Header) {
 	requested := http.Header{}
-	for name := range strings.SplitSeq(h.Get(cors.RequestHeaders), ",") {
+	for name := range cors.Requested(h) {
 		requested.Set(strings.TrimSpace(name), "")
 	}
 	forbidden := f.headersOfProxies(requested)

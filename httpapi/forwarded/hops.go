@@ -1,8 +1,10 @@
 package forwarded
 
 import (
+	"iter"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 )
 
@@ -30,18 +32,27 @@ func (f Format) hops(h http.Header) (hops []hop) {
 	default:
 		return nil
 	}
+	// The nearest proxy reports the scheme and the host for all hops.
+	each := hop{from: "unknown", proto: lastOf(h["X-Forwarded-Proto"]), host: lastOf(h["X-Forwarded-Host"])}
 	for _, line := range h["X-Forwarded-For"] {
 		for from := range strings.SplitSeq(line, ",") {
-			hops = append(hops, hop{from: strings.TrimSpace(from)})
+			each.from = strings.TrimSpace(from)
+			hops = appendHop(hops, each)
 		}
 	}
 	if len(hops) == 0 {
-		hops = []hop{{from: "unknown"}} // the proxy reports only the scheme or the host
-	}
-	for i := range hops { // the nearest proxy reports them for all hops
-		hops[i].proto, hops[i].host = lastOf(h["X-Forwarded-Proto"]), lastOf(h["X-Forwarded-Host"])
+		return []hop{each} // the proxy reports only the scheme or the host
 	}
 	return hops
+}
+
+// appendHop keeps at least the nearest hopsKept hops. A client can invent any number of earlier ones.
+func appendHop(hops []hop, h hop) []hop {
+	const hopsKept = 32
+	if len(hops) == 2*hopsKept {
+		hops = slices.Delete(hops, 0, hopsKept)
+	}
+	return append(hops, h)
 }
 
 // lastOf returns the rightmost element of a comma-separated list, which can span several header lines.
@@ -49,17 +60,17 @@ func lastOf(lines []string) string {
 	if len(lines) == 0 {
 		return ""
 	}
-	list := strings.Split(lines[len(lines)-1], ",")
-	return strings.ToLower(strings.TrimSpace(list[len(list)-1]))
+	line := lines[len(lines)-1]
+	return strings.ToLower(strings.TrimSpace(line[strings.LastIndexByte(line, ',')+1:]))
 }
 
 // parseForwarded parses the Forwarded header (RFC 7239). An invalid element becomes a hop without an
 // address, so that the elements to the left of it are not used.
 func parseForwarded(lines []string) (hops []hop) {
 	for _, line := range lines {
-		for _, element := range splitQuoted(line, ',') {
+		for element := range splitQuoted(line, ',') {
 			var h hop
-			for _, pair := range splitQuoted(element, ';') {
+			for pair := range splitQuoted(element, ';') {
 				name, value, _ := strings.Cut(strings.TrimSpace(pair), "=")
 				value = unquote(strings.TrimSpace(value))
 				switch strings.ToLower(strings.TrimSpace(name)) {
@@ -71,27 +82,31 @@ func parseForwarded(lines []string) (hops []hop) {
 					h.host = value
 				}
 			}
-			hops = append(hops, h)
+			hops = appendHop(hops, h)
 		}
 	}
 	return hops
 }
 
 // splitQuoted splits s at the separators outside of quotes.
-func splitQuoted(s string, separator byte) (parts []string) {
-	quoted, begin := false, 0
-	for i := 0; i < len(s); i++ {
-		switch {
-		case quoted && s[i] == '\\':
-			i++
-		case s[i] == '"':
-			quoted = !quoted
-		case s[i] == separator && !quoted:
-			parts = append(parts, s[begin:i])
-			begin = i + 1
+func splitQuoted(s string, separator byte) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		quoted, begin := false, 0
+		for i := 0; i < len(s); i++ {
+			switch {
+			case quoted && s[i] == '\\':
+				i++
+			case s[i] == '"':
+				quoted = !quoted
+			case s[i] == separator && !quoted:
+				if !yield(s[begin:i]) {
+					return
+				}
+				begin = i + 1
+			}
 		}
+		yield(s[begin:])
 	}
-	return append(parts, s[begin:])
 }
 
 func unquote(s string) string {

@@ -164,10 +164,10 @@ const redacted = "REDACTED"
 // credentials in all other parameters, or as a parameter without a name.
 func redactQuery(query string) string {
 	var b strings.Builder
-	for i, pair := range strings.Split(query, "&") {
-		if i > 0 {
-			b.WriteByte('&')
-		}
+	separator := ""
+	for pair := range strings.SplitSeq(query, "&") {
+		b.WriteString(separator)
+		separator = "&"
 		key, value, hasValue := strings.Cut(pair, "=")
 		if name, err := url.QueryUnescape(key); err == nil {
 			key = name

@@ -4,12 +4,14 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"reflect"
 	"strings"
 
 	"mainstem/httpapi/admit"
+	"mainstem/httpapi/body"
 	"mainstem/httpapi/header"
 	"mainstem/httpapi/live"
 	"mainstem/httpapi/problem"
@@ -54,6 +56,9 @@ type Webhooks interface {
 
 // subscriptionBodyMax limits the body of a request to the subscription API.
 const subscriptionBodyMax = 1 << 20
+
+// bodyValuesMax has room for the longest list, with all members of each element.
+const bodyValuesMax = 10 * subs.StreamsMax
 
 // API has the handlers. httpapi.Config describes its exported fields, which do not change after the first request.
 //
@@ -223,11 +228,14 @@ func parseJSON(c *request.Context, into any) error {
 }
 
 func readJSON(c *request.Context, bytesMax int) ([]byte, error) {
-	body, err := readBody(c, bytesMax)
-	if err == nil && len(body) == 0 {
+	text, err := readBody(c, bytesMax)
+	switch {
+	case err == nil && len(text) == 0:
 		return nil, invalidRequest("the body is empty; send a JSON object")
+	case body.HasMoreValues(text, bodyValuesMax):
+		return nil, invalidRequest("the body has too many values; send at most 1000 acks or streams")
 	}
-	return body, err
+	return text, err
 }
 
 func readBody(c *request.Context, bytesMax int) ([]byte, error) {
@@ -245,7 +253,7 @@ func readBody(c *request.Context, bytesMax int) ([]byte, error) {
 }
 
 func invalidJSON(err error) error {
-	cause := err.Error()
+	cause := fmt.Sprintf("%.200s", err.Error())                        // It can quote the name of a member.
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok { // Its text names Go types.
 		cause = "expected " + jsonTypeOf(wrong.Type)
 		if wrong.Field != "" {

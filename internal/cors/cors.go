@@ -4,6 +4,7 @@ package cors
 
 import (
 	"fmt"
+	"iter"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -136,7 +137,7 @@ func (o Origins) Allow(h http.Header, r *http.Request) bool {
 // do not accept * for a request with cookies, and * never includes Authorization.
 func Preflight(h http.Header, r *http.Request, methods, headers string) {
 	names := []string{headers}
-	for name := range strings.SplitSeq(r.Header.Get(RequestHeaders), ",") {
+	for name := range Requested(r.Header) {
 		if name = strings.TrimSpace(name); name != "*" && httpguts.ValidHeaderFieldName(name) {
 			names = append(names, name)
 		}
@@ -144,6 +145,16 @@ func Preflight(h http.Header, r *http.Request, methods, headers string) {
 	h.Set("Access-Control-Allow-Methods", methods)
 	h.Set("Access-Control-Allow-Headers", strings.Join(names, ", "))
 	h.Set("Vary", "Origin, "+RequestHeaders)
+}
+
+// Requested returns the names of the headers that a preflight asks for. It ignores a list that is far longer than that of any page.
+func Requested(h http.Header) iter.Seq[string] {
+	const bytesMax = 4 << 10
+	list := h.Get(RequestHeaders)
+	if len(list) > bytesMax {
+		list = ""
+	}
+	return strings.SplitSeq(list, ",")
 }
 
 func (o Origins) permits(origin string) bool { return o.lists(origin) || o.local && isLocal(origin) }

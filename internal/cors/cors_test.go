@@ -2,6 +2,7 @@ package cors_test
 
 import (
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -141,4 +142,22 @@ func TestLocalPagesCanReadWithoutCookies(t *testing.T) {
 		h.Get("Vary") != "Origin" || h.Get("Access-Control-Allow-Credentials") != "" {
 		t.Fatalf("got %v", h)
 	}
+}
+
+func FuzzOnlyAListedOriginIsTrusted(f *testing.F) {
+	for _, origin := range []string{"https://a.example.com", "https://example.com", "https://a@b/.example.com", "http://[::1]:1", "https://世.example"} {
+		f.Add(origin)
+	}
+	origins := cors.New([]string{"https://*.example.com"}, "")
+	f.Fuzz(func(t *testing.T, origin string) {
+		if len(origin) < 300 { // the limit of its callers for an origin of a request
+			cors.Warning(origin)
+		}
+		if !origins.Lists(&http.Request{Header: http.Header{"Origin": {origin}}}) {
+			return
+		}
+		if u, err := url.Parse(origin); err == nil && (u.Scheme != "https" || !strings.HasSuffix(u.Host, ".example.com")) {
+			t.Fatalf("%q is trusted", origin)
+		}
+	})
 }

@@ -2,9 +2,13 @@ package migrate
 
 import (
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
+
+	"mainstem/client"
 )
 
 func TestImportReadsOneMessageAtATime(t *testing.T) {
@@ -42,4 +46,29 @@ func TestImportReadsOneMessageAtATime(t *testing.T) {
 	if readAhead > readAheadMax {
 		t.Errorf("the reader was up to %d bytes ahead", readAhead)
 	}
+}
+
+func FuzzACheckedExportCanBeRead(f *testing.F) {
+	var file strings.Builder
+	w := NewExportWriter(&file, "1.0", time.Unix(0, 0))
+	err := w.WriteStream(Describe(client.Info{Name: "a", ContentType: "application/json"}, time.Unix(0, 0)),
+		func(add func([]byte) error) (End, error) { return End{}, add([]byte("1")) })
+	if err = errors.Join(err, w.Close()); err != nil {
+		f.Fatal(err)
+	}
+	f.Add(file.String())
+	f.Fuzz(func(t *testing.T, text string) {
+		export, err := OpenExport(strings.NewReader(text))
+		if err == nil {
+			err = export.Read(func(_ ExportedStream, messages Messages) error {
+				_, err := messages(func([]byte) error { return nil })
+				return err
+			})
+		} else if text != file.String() {
+			return
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	})
 }
