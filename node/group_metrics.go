@@ -1,6 +1,8 @@
 package node
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -16,6 +18,7 @@ const (
 	ofAll    = " The 500 oldest subscriptions that use fetch have a series, and up to 500 others while they need attention."
 
 	failingWebhooksMax = 500
+	recentLossesMax    = 10
 )
 
 var (
@@ -34,6 +37,8 @@ var (
 		"Time for which a backlog has had no worker, or 0 during the first lease period and while paused."+ofAll)
 	lostBytesDesc = groupDesc("mainstem_subscription_lost_bytes_total",
 		"Size of the data that expiry or retention has removed before the subscription acknowledged it."+ofAll)
+	lastLossDesc = groupDesc("mainstem_subscription_last_loss_seconds",
+		"Time since expiry or retention last removed data that the subscription had not acknowledged. Only the ten shortest times have a series.")
 	failedDeliveriesDesc = groupDesc("mainstem_subscription_failed_deliveries",
 		"Number of consecutive failed webhook deliveries. Only the 500 oldest failing webhooks with a backlog have a series.")
 )
@@ -47,7 +52,7 @@ type groupCollector struct{ machine *fsm.Machine }
 
 func (groupCollector) Describe(out chan<- *prometheus.Desc) {
 	for _, desc := range []*prometheus.Desc{pendingStreamsDesc, failingStreamsDesc, stuckStreamsDesc, workersDesc, failingWorkersDesc,
-		longestCallDesc, pausedDesc, unattendedDesc, lostBytesDesc, failedDeliveriesDesc} {
+		longestCallDesc, pausedDesc, unattendedDesc, lostBytesDesc, lastLossDesc, failedDeliveriesDesc} {
 		out <- desc
 	}
 }
@@ -84,6 +89,23 @@ func (c groupCollector) Collect(out chan<- prometheus.Metric) {
 	if stats.Failing > 0 {
 		c.collectFailingWebhooks(out)
 	}
+	for _, s := range c.recentLosses() {
+		gauge(lastLossDesc, s, secondsSince(s.Lost.At, now))
+	}
+}
+
+// recentLosses looks at all subscriptions, so that no loss escapes the alert. The counter of lost bytes covers only the oldest ones.
+func (c groupCollector) recentLosses() (list []*subs.Subscription) {
+	c.machine.EachSubscription(func(s *subs.Subscription) bool {
+		if s.Lost.At != 0 {
+			list = append(list, s)
+		}
+		return true
+	})
+	slices.SortFunc(list, func(a, b *subs.Subscription) int {
+		return cmp.Or(cmp.Compare(b.Lost.At, a.Lost.At), cmp.Compare(a.Number, b.Number))
+	})
+	return list[:min(len(list), recentLossesMax)]
 }
 
 // collectFailingWebhooks omits those without a backlog, because no delivery would end their failure.

@@ -2,6 +2,19 @@
 rule_files: [mainstem.rules.yml]
 evaluation_interval: 1m
 tests:
+  - name: "MessagesLost: from the first sample, for an hour"
+    interval: 1m
+    input_series:
+      - {series: 'mainstem_subscription_last_loss_seconds{job="m",instance="n1",subscription="mail"}', values: '_x5 10+60x70'}
+      - {series: 'mainstem_subscription_last_loss_seconds{job="m",instance="n1",subscription="old"}', values: '90000+60x75'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemMessagesLost",alertstate="firing"}'
+        eval_time: 5m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="MainstemMessagesLost",alertstate="firing",job="m",severity="warning",subscription="mail"}', value: 1}
+      - expr: 'ALERTS{alertname="MainstemMessagesLost",alertstate="firing"}'
+        eval_time: 66m
+        exp_samples: []
   - name: "NoWorkers: all workers have died"
     interval: 1m
     input_series:

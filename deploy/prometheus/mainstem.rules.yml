@@ -329,6 +329,14 @@ groups:
           summary: "The subscription {{ $labels.subscription }} has a backlog and no workers"
           description: "No worker has taken work for {{ $value | humanizeDuration }}."
           runbook_url: "{{ $externalURL }}/user/runbooks/Consumers.md"
+      - alert: MainstemMessagesLost
+        expr: >-
+          min by (namespace, job, subscription) (mainstem_subscription_last_loss_seconds) < 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "The subscription {{ $labels.subscription }} has lost messages"
+          description: "A TTL or retention removed unhandled data {{ $value | humanizeDuration }} ago. mainstem subscription show has the amount."
+          runbook_url: "{{ $externalURL }}/user/runbooks/Consumers.md"
       # Retries queue behind the backlog, so in a large one, the workers show a failure long before any stream is stuck.
       - alert: MainstemStreamsStuck
         expr: >-

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -31,6 +32,10 @@ func breakConsumers(t *testing.T, c *harness.Cluster) {
 			t.Fatalf("create %s: got %s, error %v", name, a, err)
 		}
 	}
+	send("PUT", "lost", `{"type":"fetch","pattern":"brief"}`)
+	if a, err := c.Nodes[0].Client().Create("brief", harness.Headers("Stream-TTL", "1"), "1"); err != nil || a.Status >= 300 {
+		t.Fatalf("create brief: got %s, error %v", a, err)
+	}
 	const jobs, fetch = `{"pattern":"jobs/*","from":"start",`, `{"worker":"w","max_streams":3}`
 	for _, twin := range []string{"", "-paused"} {
 		send("PUT", "unattended"+twin, jobs+`"type":"fetch","lease_ttl_ms":1000}`)
@@ -55,8 +60,9 @@ func breakConsumers(t *testing.T, c *harness.Cluster) {
 	for _, id := range []string{"unattended", "webhook", "hanging", "failing"} {
 		send("POST", id+"-paused/pause", "")
 	}
-	harness.Eventually(t, startTimeout, "a metric names the failing webhook", func() error {
-		if a, err := c.Nodes[0].Client().Get("/metrics", nil); err != nil || !strings.Contains(string(a.Body), "failed_deliveries{") {
+	harness.Eventually(t, startTimeout, "metrics name the failing webhook and the loss", func() error {
+		a, err := c.Nodes[0].Client().Get("/metrics", nil)
+		if err != nil || !strings.Contains(string(a.Body), "failed_deliveries{") || !strings.Contains(string(a.Body), "last_loss_seconds{") {
 			return fmt.Errorf("no such series, error %v", err)
 		}
 		return nil
@@ -71,10 +77,7 @@ func checkConsumerAlerts(t *testing.T, p *prometheusServer) {
 		if sharedRunbooks[strings.TrimPrefix(r.Alert, "Mainstem")] != "Consumers" {
 			continue
 		}
-		want := r.Labels["cause"]
-		if want == "" {
-			want = "unattended"
-		}
+		want := cmp.Or(r.Labels["cause"], map[string]string{"MainstemNoWorkers": "unattended", "MainstemMessagesLost": "lost"}[r.Alert])
 		harness.Eventually(t, evaluationTimeout, r.Alert+" selects "+want, func() error {
 			found, err := p.query("(" + strings.ReplaceAll(r.Expr, "> 300", "> 0") + `) unless on (subscription) mainstem_subscription_paused{subscription="behind"}`)
 			if err == nil && (len(found) != 1 || found[0].Metric["subscription"] != want) {

@@ -40,12 +40,12 @@ func rules(t *testing.T) (all []rule) {
 // alertNames are the names of all alerts without the prefix.
 var alertNames = []string{"AllNodesDown", "AppendErrorBudgetBurn", "ApplyLag", "BackupStale", "CertificateExpiry",
 	"ClockSkew", "Condition", "CorruptionDetected", "DeliveryLag",
-	"DiskWatermark", "DiskWillFill", "FsyncSlow", "LeaderFlapping", "LimitUsage", "MemberDown", "NoLeader", "NoWorkers", "QuorumAtRisk",
-	"ReplicaDivergence", "RunsNotTaken", "ScrapeFailed", "StreamsStuck", "TargetsAbsent", "TaskStuck", "TierBacklog", "TierDamaged",
-	"TierUnavailable"}
+	"DiskWatermark", "DiskWillFill", "FsyncSlow", "LeaderFlapping", "LimitUsage", "MemberDown", "MessagesLost", "NoLeader", "NoWorkers",
+	"QuorumAtRisk", "ReplicaDivergence", "RunsNotTaken", "ScrapeFailed", "StreamsStuck", "TargetsAbsent", "TaskStuck", "TierBacklog",
+	"TierDamaged", "TierUnavailable"}
 
 // sharedRunbooks has the alerts whose page in docs/runbooks has another name.
-var sharedRunbooks = map[string]string{"NoWorkers": "Consumers", "StreamsStuck": "Consumers"}
+var sharedRunbooks = map[string]string{"MessagesLost": "Consumers", "NoWorkers": "Consumers", "StreamsStuck": "Consumers"}
 
 func TestAlertsHaveRunbooks(t *testing.T) {
 	var seen []string
