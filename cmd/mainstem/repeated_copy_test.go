@@ -54,6 +54,19 @@ func TestARepeatedCopyAddsWhatIsMissing(t *testing.T) {
 	}
 }
 
+func TestACompleteStreamIsNoCopyOfAFailedOne(t *testing.T) {
+	_, from := dev(t)
+	streamRequest(t, "PUT", from+"/s", "half")
+	streamRequest(t, "POST", from+"/s", "", "Stream-Closed", "true", "Stream-Close-Reason", "lease_expired")
+	_, to := dev(t)
+	streamRequest(t, "PUT", to+"/s", "half", "Stream-Closed", "true")
+	for name, command := range copyCommands(t, from) {
+		if _, notes, code := tool(t, to, "", append(command, "--url", to)...); code != 4 {
+			t.Errorf("%s: got exit %d and %s, want a conflict", name, code, notes)
+		}
+	}
+}
+
 func TestALateAppendOfAKilledImportIsRefused(t *testing.T) {
 	_, from := dev(t)
 	streamRequest(t, "PUT", from+"/s", "data")

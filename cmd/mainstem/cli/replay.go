@@ -48,9 +48,11 @@ type replayGuard struct {
 	streams       *client.Client
 	api           *subscriptionCommands
 	subscriptions []coverage
-	asksServer    bool // The token cannot list subscriptions, so each name needs a request.
+	asksServer    bool     // The token cannot list subscriptions, so each name needs a request.
+	answers       sync.Map // the results of these requests, by stream.Name
 
-	mu    sync.Mutex // guards api, which serves one request at a time, named, and the calls of note
+	mu    sync.Mutex // guards nodes, named and the calls of note
+	nodes nodeClient // only selects a node
 	named map[string]bool
 	note  func(string, ...any)
 }
@@ -72,6 +74,7 @@ func (p replayPolicy) newGuard(ctx context.Context, t *target, c *client.Client,
 		return nil, err
 	}
 	g := &replayGuard{policy: p, streams: c, api: api, named: map[string]bool{}, note: note}
+	g.nodes.adminClient = &adminClient{urls: slices.Clone(api.urls)}
 	if p == replayDeliver {
 		return g, nil
 	}
@@ -99,6 +102,10 @@ func subscriptionsAt(t *target) (*subscriptionCommands, error) {
 		return nil, err
 	}
 	api := &subscriptionCommands{nodeClient: &nodeClient{adminClient: newAdminClient(nil)}}
+	if t, ok := cmp.Or(api.remote.Transport, http.DefaultTransport).(*http.Transport); ok {
+		t = t.Clone()
+		t.MaxIdleConnsPerHost, api.remote.Transport = concurrentCopies, t
+	}
 	api.token, api.hasUserToken = to.Token, to.Token != ""
 	for _, address := range to.URLs {
 		u, err := url.Parse(withStreamPath(address))
@@ -112,21 +119,23 @@ func subscriptionsAt(t *target) (*subscriptionCommands, error) {
 }
 
 // checkAll applies the policy to all names before the first copy, so that one error names every affected subscription.
-func (g *replayGuard) checkAll(ctx context.Context, each func(visit func(name string) error) error) error {
+func (g *replayGuard) checkAll(ctx context.Context, names []string) error {
 	first, count, affected := "", 0, map[string]bool{}
-	err := each(func(name string) error {
+	for _, name := range names {
 		ids, err := g.covering(ctx, name)
-		if err != nil || !g.refuses(ids) {
+		if err != nil {
 			return err
+		}
+		if !g.refuses(ids) {
+			continue
 		}
 		first, count = cmp.Or(first, name), count+1
 		for _, id := range ids {
 			affected[id] = true
 		}
+	}
+	if count == 0 {
 		return nil
-	})
-	if err != nil || count == 0 {
-		return err
 	}
 	if count > 1 {
 		first += " and " + withUnit(count-1, "more stream")
@@ -140,7 +149,7 @@ func (g *replayGuard) refuses(ids []string) bool {
 
 func replayError(streams string, ids []string) error {
 	if i := slices.Index(ids, hiddenSubscriptions); i >= 0 {
-		ids = append(slices.Delete(ids, i, i+1), "some that need a token with the scope subscribe")
+		ids = slices.Concat(ids[:i], ids[i+1:], []string{"some that need a token with the scope subscribe"})
 	}
 	return &client.Error{Status: http.StatusConflict, Detail: fmt.Sprintf("these subscriptions would deliver %s again: %s; "+
 		"stop their workers and use --on-replay skip, or accept this with --on-replay deliver", streams, strings.Join(ids, ", "))}
@@ -194,11 +203,10 @@ func (g *replayGuard) AfterCopy(ctx context.Context, name, tail string) error {
 	if err == nil && info.Closed && info.Next == tail {
 		tail = "now" // Only this skips the close too.
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
+	body, _ := json.Marshal(map[string]string{"stream": name, "offset": tail}) // Strings cannot fail.
 	for _, id := range ids {
 		if err == nil {
-			_, err = g.api.request(ctx, http.MethodPost, g.api.path(id)+"/skip", map[string]string{"stream": name, "offset": tail})
+			_, err = g.request(ctx, http.MethodPost, g.api.path(id)+"/skip", body)
 		}
 		if refusalStatus(err) == http.StatusConflict && isEmptyCopy(info) { // A pattern links a stream at its first data.
 			err = nil
@@ -245,20 +253,35 @@ func (g *replayGuard) covering(ctx context.Context, text string) (ids []string, 
 }
 
 func (g *replayGuard) ask(ctx context.Context, name stream.Name) ([]string, error) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+	if ids, ok := g.answers.Load(name); ok {
+		return ids.([]string), nil
+	}
 	var found struct {
 		IDs    []string
 		Hidden int
 	}
-	body, err := g.api.request(ctx, http.MethodGet, g.api.basePath+"/__ds/subscriptions?delivering="+url.QueryEscape(string(name)), nil)
+	body, err := g.request(ctx, http.MethodGet, g.api.basePath+"/__ds/subscriptions?delivering="+url.QueryEscape(string(name)), nil)
 	if err == nil {
 		err = json.Unmarshal(body, &found)
 	}
 	if found.Hidden > 0 {
 		found.IDs = append(found.IDs, hiddenSubscriptions)
 	}
+	if err == nil {
+		g.answers.Store(name, found.IDs)
+	}
 	return found.IDs, unknownReplay(err)
+}
+
+// request is nodeClient.request for concurrent use.
+func (g *replayGuard) request(ctx context.Context, method, path string, body []byte) ([]byte, error) {
+	g.mu.Lock()
+	node, err := g.nodes.selectNode(ctx)
+	g.mu.Unlock()
+	if err != nil {
+		return nil, err
+	}
+	return g.api.fetch(ctx, nodeTimeout, method, node, path, body)
 }
 
 func (g *replayGuard) load(ctx context.Context) error {

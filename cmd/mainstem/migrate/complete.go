@@ -55,8 +55,9 @@ func (s Stream) complete(ctx context.Context, target *client.Client, permit func
 		return "", false, err
 	case len(c.unmatched) > 0 || c.existing.Closed && !end.Closed:
 		return "", false, existsError(s.Name, ", and has later changes")
+	case end.isHiddenBy(c.existing):
+		return "", false, existsError(s.Name, " as a complete stream, although the writer of the original has failed")
 	case c.existing.Closed:
-		end.checkReason(c.existing, s.Losses)
 		return c.targetOffset, false, nil
 	}
 	if c.existing.Labels == "" && s.Options.Labels != "" {

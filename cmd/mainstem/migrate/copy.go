@@ -116,9 +116,9 @@ func (c *streamCopy) attempt(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return wrap("read the source", err)
-	case c.existing.Closed:
-		end.checkReason(c.existing, c.losses)
-	case end.Closed:
+	case end.isHiddenBy(c.existing):
+		return errDiffers
+	case end.Closed && !c.existing.Closed:
 		err = end.close(ctx, c.target, c.info.Name, c.targetOffset, c.losses)
 	}
 	return wrap("close the copy", err)

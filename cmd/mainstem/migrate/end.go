@@ -44,18 +44,16 @@ func (e End) close(ctx context.Context, target *client.Client, name, tail string
 	if _, err := target.Append(ctx, name, nil, options); err != nil {
 		return err
 	}
-	copied, err := target.Head(ctx, name) // An older target ignores the reason.
-	if err == nil {
-		e.checkReason(copied, losses)
+	copied, err := target.Head(ctx, name) // Other servers of the protocol ignore the reason.
+	if err == nil && e.isHiddenBy(copied) {
+		losses.Report(lostReason, name)
 	}
 	return err
 }
 
-// checkReason reports a closed copy that hides the failure of its writer.
-func (e End) checkReason(copied client.Info, losses *Losses) {
-	if e.Reason == client.ClosedByLease && copied.CloseReason != e.Reason {
-		losses.Report(lostReason, copied.Name)
-	}
+// isHiddenBy reports whether a closed copy looks complete, although the writer of the original has failed.
+func (e End) isHiddenBy(copied client.Info) bool {
+	return copied.Closed && e.Reason == client.ClosedByLease && copied.CloseReason != e.Reason
 }
 
 // check returns an error if a target cannot store the End of an export.

@@ -24,8 +24,7 @@ const (
 		"do not close the copy, because a failed answer would look complete"
 	lostNumbers Loss = "was trimmed, so the numbers of its messages change; those of the copy begin at 0"
 	lostSource  Loss = "is a fork; its copy has all data, but no forked_from"
-	lostReason  Loss = "was closed because its writer had failed, but its copy lacks the reason lease_expired and " +
-		"looks complete; upgrade all nodes of the target, delete the copy, and repeat the command"
+	lostReason  Loss = "was closed because its writer had failed, but the target stores no reason for a close, so the copy looks complete"
 	lostPolicy Loss = "has another lifetime or retention than its copy, and the target has refused the change; " +
 		"use `mainstem stream update`"
 )
