@@ -1,5 +1,5 @@
 // The client for servers: it creates, appends to and deletes streams.
-import { Connection, type ConnectionOptions } from "./connection.ts"
+import type { ConnectionOptions } from "./connection.ts"
 import { batchConsumerOf, consume, consumerOf, webhook } from "./consumer/consume.ts"
 import type { MessageHandler, MessageInfo } from "./consumer/handler.ts"
 import type { BatchOptions, ConsumeOptions, WebhookOptions } from "./consumer/options.ts"

@@ -47,7 +47,7 @@ it("the references follow the doc comments", async (t) => {
 
   await t.test("a new function, method or option needs a place", () => {
     for (const key of ["path", "Chats.stop", "ChatsOptions.overlap"]) {
-      assert.throws(renderWith(key, { key: `${key}2` }), new RegExp(`${key}2 is on no page`))
+      assert.throws(renderWith(key, { key: `New${key}` }), new RegExp(`New${key} is on no page`))
     }
   })
 })

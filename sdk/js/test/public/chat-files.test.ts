@@ -30,7 +30,7 @@ const contentOf = (messages: UIMessage[]) =>
     parts.flatMap((part) => ("url" in part ? [part.url] : "text" in part ? [part.text] : [])).join(" "),
   )
 
-function open(options: ChatsOptions = {}, connection: Partial<ConnectionOptions> = {}) {
+function open(options: Partial<ChatsOptions> = {}, connection: Partial<ConnectionOptions> = {}) {
   const prefix = options.prefix ?? path`${unique()}/${"ä@example.com"}/`
   const server = openServer({ prefix, commonFiles: false, ...options }, connection)
   const prompts: UIMessage[][] = []
@@ -343,7 +343,10 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
   it("outlast a server of 0.2.0, which stores their references", async () => {
     const { upload, ask, lifetimes, prefix } = open()
     const released = await importRelease("76d0d314")
-    const old = released.createChats(new released.Mainstem({ url: urls, token: apiKey }), { prefix, history: true })
+    const old = released.createChats(new released.Mainstem({ url: urls, token: apiKey }), {
+      prefix,
+      history: true as never,
+    })
     const [first, second] = [await upload("1"), await upload("22")]
     await ask([withFiles("q1", first)])
     await old.addMessages("c", [withFiles("q2", second)])

@@ -228,7 +228,7 @@ describe("a deploy that replaces the package of 0ad1fcd", { concurrency: true, t
     const [agent, work] = [new Agent(), [] as Promise<unknown>[]]
     const options = {
       prefix,
-      history: true,
+      history: true as never, // The old package needs it.
       leaseSeconds: 60,
       onError: assert.ifError,
       waitUntil: (done: Promise<unknown>) => work.push(done),
@@ -237,9 +237,7 @@ describe("a deploy that replaces the package of 0ad1fcd", { concurrency: true, t
     const old = released.createChats(new released.Mainstem({ url: urls, token: apiKey }), options)
     const today = createChats(connect(), options)
     const routes = {
-      o: routesOf(old, (signal, messages) =>
-        agent.generate(signal, messages, { id: "", steer: (steering) => steering }),
-      ),
+      o: routesOf(old, (signal, messages) => agent.generate(signal, messages, { steer: (steering) => steering })),
       n: routesOf(today, agent.generate),
     }
     return { id: unique(), agent, old, today, routes, idle: () => Promise.all(work) }
@@ -289,7 +287,12 @@ describe("a deploy that replaces the package of 0ad1fcd", { concurrency: true, t
     }
     let page: string[] | undefined
     const work: Promise<unknown>[] = []
-    const options = { history: true, leaseSeconds: 60, waitUntil: (done: Promise<unknown>) => work.push(done) }
+    const options = {
+      prefix: "chats/",
+      history: true as never,
+      leaseSeconds: 60,
+      waitUntil: (done: Promise<unknown>) => work.push(done),
+    }
     const old = released.createChats(new released.Mainstem({ url: urls, token: apiKey, fetch: send }), options)
     await old.start(question(id, "q1"), answer("a1"))
     await Promise.all(work).then(idle)

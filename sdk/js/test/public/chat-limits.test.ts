@@ -10,7 +10,6 @@ import {
   type HandleOptions,
   type HistoryPage,
 } from "../../src/adapters/ai-sdk.ts"
-import { InvalidRequestError } from "../../src/index.ts"
 import { setTimes } from "../times.ts"
 import { connect } from "./cluster.ts"
 import { Device, handlerOf } from "./devices.ts"
@@ -22,7 +21,7 @@ const idsOf = (messages: UIMessage[]) => messages.map(({ id }) => id).join(" ")
 const large = (id: string, bytes = 10_000) => message(id, "user", "x".repeat(bytes))
 const turns = (count: number) => range(0, count).flatMap((i) => [large(`q${i}`), message(`a${i}`, "assistant")])
 
-function open(options: ChatsOptions = {}) {
+function open(options: Partial<ChatsOptions> = {}) {
   const { chats, idle } = openServer({ prefix: `${unique()}/`, ...options })
   async function post(body: string, generate: GenerateRun = answer("fine"), more?: HandleOptions) {
     return chats.handle(new Request("http://localhost/api/chat", { method: "POST", body }), generate, more)
@@ -177,13 +176,16 @@ describe("the bytes of a chat", { concurrency: true, timeout }, () => {
 
   it("have options that are checked", () => {
     for (const options of [{ maxContextBytes: 0 }, { maxLiveReads: NaN }]) {
-      assert.throws(() => createChats(connect(), options), InvalidRequestError)
+      assert.throws(
+        () => createChats(connect(), { prefix: "chats/", ...options }),
+        new RegExp(Object.keys(options)[0]!),
+      )
     }
   })
 })
 
 /** Returns the chats of users, whose one client shows its open live reads. */
-function openUsers(options: ChatsOptions = {}, room = Infinity) {
+function openUsers(options: Partial<ChatsOptions> = {}, room = Infinity) {
   const [folder, live, tabs] = [unique(), new Set<{ url: string }>(), [] as AbortController[]]
   const counted: typeof fetch = (url, init) => {
     const read = { url: decodeURIComponent(url as string) }

@@ -99,9 +99,8 @@ describe("a tab", { concurrency: true, timeout }, () => {
 
   it("acts on the reason, whichever status its backend has", async (t) => {
     const { device } = open(t)
-    for (const [reason, { javascript, python }] of Object.entries(routes.reasons)) {
-      for (const status of new Set([javascript, python])) {
-        if (!status || status === 200) continue
+    for (const [reason, { status: usual }] of Object.entries(routes.reasons)) {
+      for (const status of new Set([usual, 400, 503])) {
         once(device, () => Promise.resolve(refusal(status, "No.", reason)))
         const isRepeated = reason === "UNAVAILABLE" || reason === "BODY_INCOMPLETE"
         assert.equal(await device.chat.send({ text: reason }), isRepeated, `${reason} ${status}`)

@@ -5,28 +5,15 @@ import type { UIMessageChunk } from "ai"
 import type * as adapter from "../../src/adapters/ai-sdk.ts"
 import { type Chats, createChats } from "../../src/adapters/ai-sdk.ts"
 import type { MainstemError } from "../../src/index.ts"
-import { apiKey, connect, importRelease, startNode, urls } from "./cluster.ts"
-import {
-  Agent,
-  answer,
-  approve,
-  expire,
-  message,
-  openServer,
-  plain,
-  question,
-  routesOf,
-  say,
-  stepsOfEachKind,
-  summary,
-} from "./pages.ts"
+import { connect, startNode } from "./cluster.ts"
+import { answer, expire, message, openServer, question, say, summary } from "./pages.ts"
 import { aborted, all, deferred, range, streamOf, timeout, unique, until, withLimits } from "./support.ts"
 
 const mainstem = connect()
 const texts = async (chats: Chats, id: string) => summary((await chats.history(id)).messages)
 
 /** Returns a server that notes the method and the stream of each request. */
-function counted(options: adapter.ChatsOptions = {}) {
+function counted(options: Partial<adapter.ChatsOptions> = {}) {
   const requests: string[] = []
   const send: typeof fetch = (url, init) => {
     requests.push(`${init?.method ?? "GET"} ${new URL(url as string).pathname.split("/")[5]}`)
@@ -106,7 +93,7 @@ describe("the sequence of a run", { concurrency: true, timeout }, () => {
 
   it("refuses a user message in a blocked folder, and starts no model", async () => {
     const prefix = `${unique()}/`
-    const { chats, errors, idle } = openServer({ prefix, context: "store" })
+    const { chats, errors, idle } = openServer({ prefix })
     await mainstem.deletePrefix(prefix, { blockSeconds: 600 })
     const text = "These chats have been deleted, and new ones are blocked for a while."
     const response = await chats.answer(question("c", "q"), () => assert.fail())
@@ -328,9 +315,9 @@ describe("chats at a node with a quota", { timeout }, () => {
   }
 
   for (const [history, refusesTtl, ttl] of [
-    [true, false, null],
+    [undefined, false, null],
     [{ ttlSeconds: 500_000 }, false, "500000"],
-    [true, true, "600"],
+    [undefined, true, "600"],
   ] as const) {
     it(`${refusesTtl ? "shows as failed" : `keeps with the TTL ${ttl}`} an answer that fits its stream, but not the log`, async () => {
       const send: typeof fetch = (target, init) =>
@@ -339,7 +326,10 @@ describe("chats at a node with a quota", { timeout }, () => {
           : fetch(target, init)
       const [prefix, client, text] = [`users/${unique()}/`, connect({ url }), "a".repeat(12_000)]
       const lengthen = (chunk: UIMessageChunk) => (chunk.type === "text-delta" ? { ...chunk, delta: text } : chunk)
-      const { chats, errors, idle } = openServer({ prefix, history, ttlSeconds: 600 }, { url, fetch: send })
+      const { chats, errors, idle } = openServer(
+        { prefix, ...(history && { history }), ttlSeconds: 600 },
+        { url, fetch: send },
+      )
       const name = await chats.start(question("c", "q"), () => streamOf(...say("t").map(lengthen)))
       await idle()
       const { headers } = await client.fetch(client.url(name), { method: "HEAD" })

@@ -3,7 +3,7 @@ import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { createUIMessageStream, type UIMessageChunk } from "ai"
 import { createChats, type GenerateRun } from "../../src/adapters/ai-sdk.ts"
-import { InvalidRequestError, type MainstemError } from "../../src/index.ts"
+import { InvalidRequestError } from "../../src/index.ts"
 import { setTimes } from "../times.ts"
 import { connect } from "./cluster.ts"
 import {
@@ -384,7 +384,6 @@ describe("a question during an answer", { concurrency: true, timeout }, () => {
     agent.gate = steered.promise
     await first.chats.start(question(id, "slow"), (signal, messages, run) =>
       agent.generate(signal, messages, {
-        id: run.id,
         steer: (steering) => (
           run.steer({ steer: (...args) => (steering.steer(...args), steered.resolve()) }),
           steering

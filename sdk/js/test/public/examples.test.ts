@@ -174,8 +174,13 @@ describe("the examples of the manual", () => {
       ((url as string).startsWith("/") ? routes : toNodes)(url, init)) as typeof fetch)
     let shown: UIMessage[] = []
     t.after(
-      (await run<{ unsubscribe: () => void }>({ id: unique(), show: (messages: UIMessage[]) => (shown = messages) }))
-        .unsubscribe,
+      (
+        await run<{ unsubscribe: () => void }>({
+          id: unique(),
+          user: "ada",
+          show: (messages: UIMessage[]) => (shown = messages),
+        })
+      ).unsubscribe,
     )
     await until("the answer", () => summary(shown).join() === "Hi,re Hi").then(idle)
   })
@@ -332,14 +337,12 @@ describe("the examples of the manual", () => {
   })
 
   example("comment: `answer` in ai-sdk.ts", async (run) => {
-    for (const history of [true, false]) {
-      const { chats, idle } = openServer({ history })
-      const respond = async (request: Request) =>
-        (await run<{ response: Response }>({ chats, request, generate: answer("a"), InvalidRequestError })).response
-      for (const request of wrongRequests()) assert.equal((await respond(request)).status, 400)
-      assert.match(await (await respond(requestOf(question(unique(), "Hi")))).text(), /"delta":"a"/)
-      await idle()
-    }
+    const { chats, idle } = openServer()
+    const respond = async (request: Request) =>
+      (await run<{ response: Response }>({ chats, request, generate: answer("a"), InvalidRequestError })).response
+    for (const request of wrongRequests()) assert.equal((await respond(request)).status, 400)
+    assert.match(await (await respond(requestOf(question(unique(), "Hi")))).text(), /"delta":"a"/)
+    await idle()
   })
 
   example("guides/chats.md: Store a pin or a vote", async (run) => {

@@ -72,7 +72,7 @@ export async function testSummary(run: Run, t: TestContext): Promise<void> {
   assert.ok(summaries.length >= 2 && summaries.length < summarised, summaries.join(" "))
   // The summary of a new version has none of the turns that an edit has replaced.
   const fetch = (...args: Parameters<typeof globalThis.fetch>) => handler(new Request(...args))
-  const chat = new SharedChat({ id: "c", api: "http://localhost/api/chat", headers: { User: user }, fetch })
+  const chat = new SharedChat({ id: "c", user, api: "http://localhost/api/chat", headers: { User: user }, fetch })
   const unsubscribe = chat.subscribe(() => {})
   t.after(unsubscribe)
   await until("the history", () => chat.state.messages.length)

@@ -1,7 +1,6 @@
 // What client-scenarios.json cannot express about message IDs and text.
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
-import { UnavailableError } from "../../src/index.ts"
 import { setTimes } from "../times.ts"
 import { connect } from "./cluster.ts"
 import { all, timeout, unique } from "./support.ts"

@@ -18,6 +18,7 @@ import {
   type ChatRequest,
   type Chats,
   type ChatsOptions,
+  type ModelRun,
   createChats,
   type GenerateRun,
 } from "../../src/adapters/ai-sdk.ts"
@@ -103,7 +104,7 @@ export class Agent {
   /** The answer to "slow" waits here after its first word. */
   gate: Promise<void> = new Promise(() => {})
 
-  readonly generate: GenerateRun = async (abortSignal, messages, { steer }) => {
+  readonly generate = async (abortSignal: AbortSignal, messages: UIMessage[], { steer }: Pick<ModelRun, "steer">) => {
     const inputSchema = jsonSchema({ type: "object" })
     const execute = (_: unknown, { toolCallId }: { toolCallId: string }) => {
       this.calls.push(toolCallId)

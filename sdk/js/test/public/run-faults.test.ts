@@ -518,9 +518,7 @@ describe("the runs of one server", { concurrency: 4, timeout }, () => {
       for (const wrong of [{ maxRuns: -1 }, { maxRuns: 1.5 }, { modelRetrySeconds: NaN }]) {
         assert.throws(() => createRuns(chats, answer("a"), { folder, ...wrong }), new RegExp(Object.keys(wrong)[0]!))
       }
-      await createRuns(chats, answer("a"), { folder, onAttempt: ({ cause }): "lost" | "handover" => cause }).idle()
-      const perhaps = { modelRetrySeconds: 60 as number | undefined }
-      await createRuns(chats, answer("a"), { folder, ...perhaps, onAttempt: ({ cause }) => cause === "retry" }).idle()
+      await createRuns(chats, answer("a"), { folder, maxRuns: 0, modelRetrySeconds: 0 }).idle()
     }),
   )
 })

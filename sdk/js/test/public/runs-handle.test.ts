@@ -35,7 +35,7 @@ describe("runs.handle", { concurrency: true, timeout }, () => {
         return chats.map(({ id }) => id)
       }
       assert.deepEqual([refused.status, await idsOf(ann), await idsOf(bob)], [402, ["c"], []])
-      const { outcomes } = await createChats(site.mainstem, { prefix: "chats/", ...ann }).history("c")
+      const { outcomes } = await createChats(site.mainstem, ann).history("c")
       assert.deepEqual([outcomes, users, worker.calls], [undefined, ["ann", "ann"], ["c1", "c2"]])
       assert.deepEqual([first.errors, second.errors], [[], []])
     }),

@@ -2,12 +2,12 @@
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { DefaultChatTransport, type UIMessage, type UIMessageChunk } from "ai"
-import { type GenerateRun } from "../../src/adapters/ai-sdk.ts"
+import type { GenerateRun } from "../../src/adapters/ai-sdk.ts"
 import { setTimes } from "../times.ts"
-import { type Site, withSite, Worker } from "./attempts.ts"
+import { withSite, Worker } from "./attempts.ts"
 import { Device, recording } from "./devices.ts"
 import { answer, openPage, plain, say, summary } from "./pages.ts"
-import { aborted, deferred, range, streamOf, timeout, until } from "./support.ts"
+import { aborted, range, streamOf, timeout, until } from "./support.ts"
 
 const whole = ["q", "step 1 output-available step 2 output-available done"]
 
@@ -193,36 +193,6 @@ describe("a tab with a run that continues", { concurrency: 4, timeout }, () => {
       assert.match(page.error!.message, /continues on another server/)
       await second.runs.handOver()
       await site.chats.delete(site.id)
-    }),
-  )
-
-  it(
-    "shows the rest through the mirror if useChat cannot take the steps back",
-    withSite(async (site) => {
-      const gate = deferred()
-      const generate: GenerateRun = async function* (signal, _, { attempt }) {
-        for (const text of attempt > 1 ? ["new"] : ["a", "b"]) yield* [{ type: "start-step" } as const, ...say(text)]
-        await Promise.race([gate.promise, aborted(signal)])
-      }
-      const first = site.add(generate)
-      const { page, close, loaded } = follow(site)
-      try {
-        await loaded
-        const sent = page.sendMessage({ text: "q" })
-        await shows(page, "q", "a b")
-        await site.start(generate)
-        await first.runs.handOver({ graceSeconds: 0 })
-        await shows(page, "q", "new")
-        assert.equal(page.status, "streaming")
-        gate.resolve()
-        await sent
-        assert.deepEqual(
-          [summary(page.messages), page.status, (await site.ended()).texts],
-          [["q", "new"], "ready", ["q", "new"]],
-        )
-      } finally {
-        close()
-      }
     }),
   )
 

@@ -943,13 +943,11 @@ describe("the limits of runs", { concurrency: 4, timeout }, () => {
   it(
     "refuses wrong options, and too much data",
     withSite(async (site) => {
-      const create =
-        (options: object, history = true) =>
-        () =>
-          createRuns(createChats(site.mainstem, { prefix: "chats/", history }), answer("a"), {
-            folder: "r/",
-            ...options,
-          })
+      const create = (options: object) => () =>
+        createRuns(createChats(site.mainstem, { prefix: "chats/" }), answer("a"), {
+          folder: "r/",
+          ...options,
+        })
       assert.throws(create({ folder: "r" }), /folder/)
       assert.throws(create({ maxAttempts: 0 }), /maxAttempts/)
       assert.throws(create({ deadlineSeconds: 5 }), /deadlineSeconds/)
@@ -958,7 +956,6 @@ describe("the limits of runs", { concurrency: 4, timeout }, () => {
           createRuns(createChats(site.mainstem, { prefix: "chats/", ttlSeconds: 60 }), answer("a"), { folder: "r/" }),
         /ttlSeconds/,
       )
-      assert.throws(create({}, false), /history/)
       const { chats, runs } = site.add(answer("a"))
       await assert.rejects(chats.answer(question("c", "q"), runs, { data: "x".repeat(17_000) }), /data has more than/)
     }),

@@ -12,7 +12,6 @@ import {
 } from "../../src/adapters/ai-sdk.ts"
 import { type ConnectionOptions, InvalidRequestError } from "../../src/index.ts"
 import { setTimes } from "../times.ts"
-import { connect } from "./cluster.ts"
 import { Device, handlerOf, loseRequest, loseResponse, memory, once, recording } from "./devices.ts"
 import { Agent, expire, message, openServer, plain, say, summary, switchable } from "./pages.ts"
 import { unlessAborted } from "./streams.ts"
@@ -20,7 +19,7 @@ import { aborted, deferred, range, streamOf, timeout, unique, until } from "./su
 
 interface Setup {
   generate?: GenerateRun
-  chats?: ChatsOptions
+  chats?: Partial<ChatsOptions>
   handle?: HandleOptions
   connection?: Partial<ConnectionOptions>
 }

@@ -9,7 +9,7 @@ import { type StepsSample, continueSteps, withSteps } from "./steps.ts"
 import { readStreams, restoreStreams } from "./streams.ts"
 
 const [mainstem, prefix, work] = [connect(), "sample/", [] as Promise<unknown>[]]
-const options = { prefix, history: true, leaseSeconds: 3600, onError: () => {} }
+const options = { prefix, leaseSeconds: 3600, onError: () => {} }
 const chats = createChats(mainstem, { ...options, waitUntil: (done) => void work.push(done) })
 const messages: UIMessage[] = [{ id: "q", role: "user", parts: [{ type: "text", text: "q" }] }]
 const call: UIMessageChunk = { type: "tool-input-available", toolCallId: "c", toolName: "pay", input: { sum: 1.5 } }
@@ -63,7 +63,7 @@ await steps.runs.handOver({ graceSeconds: 0 })
 const streams = await readStreams(mainstem, prefix)
 const sample: Sample & StepsSample = { streams, chats: {}, steps: await continueSteps(mainstem, streams) }
 await restoreStreams(mainstem, "copy/", streams)
-const copies = createChats(mainstem, { prefix: "copy/", history: true })
+const copies = createChats(mainstem, { prefix: "copy/" })
 for (const id of ["after-error", "resumed", "stopped-tool", "paused", "reserved", "steps"]) {
   const isOpen = streams.some(({ name }) => name.startsWith(`${id}.runs/`))
   const continuation = isOpen && { continuation: await continueRun(copies, "copy/", id) }

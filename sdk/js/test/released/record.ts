@@ -10,7 +10,7 @@ import { readStreams, restoreStreams } from "./streams.ts"
 const mainstem = connect()
 const work: Promise<unknown>[] = []
 const options = { prefix: "sample/", waitUntil: (done: Promise<unknown>) => void work.push(done), onError: () => {} }
-const [chats, withoutHistory] = [createChats(mainstem, { ...options, history: true }), createChats(mainstem, options)]
+const chats = createChats(mainstem, options)
 
 const user = (id: string, text = id): UIMessage => ({ id, role: "user", parts: [{ type: "text", text }] })
 const whole = (...chunks: UIMessageChunk[]): UIMessageChunk[] => [{ type: "start" }, ...chunks, { type: "finish" }]
@@ -58,7 +58,6 @@ const stopped = await chats.start({ id: "stopped", messages: [user("q")] }, (sig
 )
 await until("the text", async () => (await mainstem.page(stopped)).messages.length >= 4)
 await chats.stop("stopped")
-await (await withoutHistory.answer("no history", () => streamOf(...whole(...say("alone"))))).text()
 await Promise.all(work)
 
 await chats.addMessages("managed", [user("q1"), { ...user("a1"), role: "assistant" }, user("q2"), user("q3")])
@@ -97,7 +96,7 @@ await until("the text", async () => (await mainstem.page(running)).messages.leng
 
 /** Starts a run whose attempts call one tool each, and then wait. The tool of the second attempt does not return. */
 async function startRun(id: string) {
-  const server = createChats(mainstem, { ...options, history: true, leaseSeconds: 3600 })
+  const server = createChats(mainstem, { ...options, leaseSeconds: 3600 })
   const generate: GenerateRun = (signal, _, { attempt }) => {
     const [toolCallId, waits] = [`c${attempt}`, aborted(signal)]
     return attempt === 1
@@ -141,10 +140,9 @@ await until("the end of the stopped run", async () => !(await chats.history("run
 const ids = ["plain", "edited", "tools", "approval", "failed", "stopped", "managed", "large", "waited", "running"]
 ids.push("files", "metadata", "continued")
 for (const id of ids) sample.chats[id] = { history: true, running: id === "running", ...(await show(chats, id, true)) }
-sample.chats["no history"] = { history: false, ...(await show(withoutHistory, "no history", false)) }
 // The server of "crashed" is still alive here, so the open runs continue in a copy.
 await restoreStreams(mainstem, "copy/", sample.streams)
-const copies = createChats(mainstem, { prefix: "copy/", history: true })
+const copies = createChats(mainstem, { prefix: "copy/" })
 for (const id of ["handed-over", "crashed"]) {
   sample.chats[id] = {
     history: true,

@@ -55,7 +55,7 @@ export async function continueSteps(mainstem: Mainstem, streams: Stream[]): Prom
     prefix,
     streams.filter(({ name }) => name.startsWith("steps")),
   )
-  const chats = createChats(mainstem, { prefix, history: true })
+  const chats = createChats(mainstem, { prefix })
   const runs = createRuns(chats, withSteps(seen), { folder: `${prefix}steps.runs/` })
   await runs.start()
   await until("the next attempt", () => seen.length)

@@ -268,7 +268,9 @@ export class Run implements LocalRun {
   }
 
   async #enter(): Promise<void> {
-    const [chat, turn, writer] = [this.#chat, this.#turn, this.#writer]
+    const chat = this.#chat
+    const turn = this.#turn
+    const writer = this.#writer
     let entrance
     while ((entrance = await turn.enter(writer)) === "waiting") {
       this.#noteEntry("waiting")
