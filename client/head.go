@@ -68,7 +68,7 @@ func (c *Client) explainHead(ctx context.Context, r request, err error) error {
 	defer cancel(nil)
 	r.method, r.canReadLocally, r.keepsToken = http.MethodGet, false, true
 	res, getErr := c.sendWithToken(ctx, r, c.choice.Load(), new(watch))
-	if errors.As(getErr, &e) {
+	if responseIn(getErr).Status == e.Status { // Another status, such as that of a rate limit, explains nothing.
 		return getErr
 	}
 	if getErr == nil {

@@ -121,6 +121,22 @@ func TestShortStreamsAreCopiedConcurrently(t *testing.T) {
 	}
 }
 
+func TestACopyWaitsForARateLimit(t *testing.T) {
+	_, from := dev(t)
+	streamRequest(t, "PUT", from+"/s", "data")
+	_, to := dev(t)
+	var isLimited atomic.Bool
+	via := intercepted(t, to, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+		if !strings.HasSuffix(r.URL.Path, "/s") || !isLimited.Swap(r.Method == http.MethodHead) { // refuses the request after a HEAD
+			server.ServeHTTP(w, r)
+			return
+		}
+		w.WriteHeader(http.StatusTooManyRequests)
+	})
+	works(t, via, works(t, from, "", "", "export"), "imported 1 stream", "import")
+	wantStreamData(t, to, "s", "data")
+}
+
 func TestAKeyWithoutAdminFindsTheReplaysOfItsOwnStreams(t *testing.T) {
 	_, from := dev(t)
 	streamRequest(t, "PUT", from+"/a/1", "paid")
