@@ -46,8 +46,8 @@ func (c *copies) start(work func() error) error {
 	return nil
 }
 
-// startWithMessages is start for work that reads the messages of s. It returns when it has handed over the last one. A short
-// stream fits into the buffer, so the caller can go on to the next one at once.
+// startWithMessages is start for work that reads the messages of s. It returns at once for a short stream, which fits into the
+// buffer. It waits for the work on a long one, because many large appends at a time would starve each other under a rate limit.
 func (c *copies) startWithMessages(s original, work func(original) error) error {
 	messages, p := s.Messages, &messagePipe{parts: make(chan [][]byte, 1), unused: make(chan struct{})}
 	s.Messages = p.receive
@@ -58,7 +58,11 @@ func (c *copies) startWithMessages(s original, work func(original) error) error 
 	if err != nil {
 		return err
 	}
-	return p.send(messages)
+	isLong, err := p.send(messages)
+	if isLong {
+		<-p.unused
+	}
+	return err
 }
 
 // wait returns the first error of the work, or else that of the reader.
@@ -80,7 +84,7 @@ type messagePipe struct {
 	err error
 }
 
-func (p *messagePipe) send(messages migrate.Messages) error {
+func (p *messagePipe) send(messages migrate.Messages) (isLong bool, err error) {
 	defer close(p.parts)
 	const sliceBytes = 24
 	var part [][]byte
@@ -99,12 +103,13 @@ func (p *messagePipe) send(messages migrate.Messages) error {
 		if size < pipedBytes {
 			return nil
 		}
+		isLong = true
 		return flush()
 	})
 	if p.err == nil {
 		p.err = flush()
 	}
-	return p.err
+	return isLong, p.err
 }
 
 // receive implements migrate.Messages.
