@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -38,10 +39,15 @@ type MessageInfo struct {
 	// a primary key or as an idempotency key.
 	Key      string
 	UpToDate bool // This was the last message of the stream when the consumer read it.
+	// AppendedAt is when the cluster stored the message. It is zero if a node of version 0.7.0 has delivered it.
+	AppendedAt time.Time
 }
 
 // ConsumeOptions configures Consume and ConsumeBatches. The zero value is a good default.
 type ConsumeOptions struct {
+	// Include has further patterns, and Exclude has patterns of streams to leave out. To change the patterns of an
+	// existing subscription, run `mainstem subscription set-patterns`.
+	Include, Exclude []string
 	// FromNow lets a new subscription omit the stored messages of the streams that already exist. An existing
 	// subscription always continues where it was.
 	FromNow bool
@@ -84,7 +90,9 @@ type consumer struct {
 // subscription has the fields of a request and of a response.
 type subscription struct {
 	Type     string   `json:"type"`
-	Pattern  string   `json:"pattern"`
+	Pattern  string   `json:"pattern,omitempty"`
+	Patterns []string `json:"patterns,omitempty"`
+	Exclude  []string `json:"exclude,omitempty"`
 	WakeOn   []string `json:"wake_on"`
 	LeaseTTL int64    `json:"lease_ttl_ms"`
 	From     string   `json:"from"`
@@ -102,7 +110,7 @@ type subscription struct {
 //
 // When ctx ends, running calls finish. Without Shared, the handler also gets the remaining messages of the current
 // append in each stream. Consume then acknowledges its work, and returns nil. It survives outages. It returns an error
-// if the credential or the fetch request is refused, if the subscription exists as a webhook or with another pattern or
+// if the credential or the fetch request is refused, if the subscription exists as a webhook or with other patterns or
 // WakeOnClose, or if the subscription is deleted.
 func Consume[T any](
 	ctx context.Context, c *Client, name, pattern string, handler func(context.Context, T, MessageInfo) error, options ConsumeOptions,
@@ -184,6 +192,9 @@ func (k *consumer) subscriptionFor(pattern string) subscription {
 		Type: "fetch", Pattern: pattern, WakeOn: []string{"append"},
 		LeaseTTL: cmp.Or(k.options.Lease, defaultConsumerLease).Milliseconds(), From: "start",
 	}
+	if len(k.options.Include)+len(k.options.Exclude) > 0 { // Without Pattern, a node that knows no lists refuses the request.
+		wanted.Pattern, wanted.Patterns, wanted.Exclude = "", append([]string{pattern}, k.options.Include...), k.options.Exclude
+	}
 	if k.options.FromNow {
 		wanted.From = "now"
 	}
@@ -236,16 +247,31 @@ func (k *consumer) subscribe(ctx context.Context, wanted subscription) error {
 		wanted.Type = found.Type
 	}
 	if found.describe() != wanted.describe() {
-		return fmt.Errorf("the subscription exists as %s, not as %s; use another name, or delete it (%w)",
-			found.describe(), wanted.describe(), conflict)
+		return fmt.Errorf("the subscription exists as %s, not as %s: %w", found.describe(), wanted.describe(), conflict)
 	}
 	return nil
 }
 
 func (s subscription) describe() string {
-	pattern, _ := stream.ParseName(s.Pattern) // It escapes the pattern as the server does.
-	return s.Type + " for " + cmp.Or(string(pattern), s.Pattern, "single streams") +
-		" on " + cmp.Or(strings.Join(s.WakeOn, " and "), "append")
+	if len(s.Patterns) == 0 {
+		s.Patterns = []string{s.Pattern}
+	}
+	text := s.Type + " for " + cmp.Or(describePatterns(s.Patterns), "single streams")
+	if len(s.Exclude) > 0 {
+		text += " except " + describePatterns(s.Exclude)
+	}
+	return text + " on " + cmp.Or(strings.Join(s.WakeOn, " and "), "append")
+}
+
+// describePatterns escapes and sorts the patterns as the server does.
+func describePatterns(patterns []string) string {
+	var canonical []string
+	for _, text := range patterns {
+		parsed, _ := stream.ParsePattern(strings.TrimLeft(text, "/")) // The server has checked it.
+		canonical = append(canonical, parsed.String())
+	}
+	slices.Sort(canonical)
+	return strings.Join(slices.Compact(canonical), ", ")
 }
 
 func (k *consumer) report(err error, info *MessageInfo) {

@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sort"
 	"strconv"
 	"time"
 )
@@ -100,5 +101,11 @@ func narrowedSize(count uint64, err error) uint64 {
 }
 
 func (g *grant) infoAt(index uint64) MessageInfo {
-	return MessageInfo{g.Stream, index, g.KeyPrefix + strconv.FormatUint(index, 10), g.UpToDate && index == g.NextIndex-1}
+	info := MessageInfo{
+		Stream: g.Stream, Index: index, Key: g.KeyPrefix + strconv.FormatUint(index, 10), UpToDate: g.UpToDate && index == g.NextIndex-1,
+	}
+	if later := sort.Search(len(g.Times), func(i int) bool { return uint64(g.Times[i][0]) > index }); later > 0 {
+		info.AppendedAt = time.UnixMilli(g.Times[later-1][1])
+	}
+	return info
 }

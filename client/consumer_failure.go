@@ -33,10 +33,10 @@ func WithCounts(ctx context.Context, attempt, crashes int) context.Context {
 	return context.WithValue(context.WithValue(ctx, attemptKey{}, attempt), crashesKey{}, crashes)
 }
 
-// RetryAfterError lets a handler choose when its message is retried. Only that stream waits, and it occupies no slot
-// meanwhile. The call counts as an attempt. The handler may wrap this error.
+// RetryAfterError lets a handler ask for its message again later. Only that stream waits, and it occupies no slot
+// meanwhile. The call counts as an attempt, but not as a failure, and OnError does not get it. The handler may wrap this error.
 type RetryAfterError struct {
-	// Delay is limited to ten minutes. If it is not positive, the normal backoff applies.
+	// Delay is limited to 30 days. If it is not positive, the call fails like any other.
 	Delay time.Duration
 	// Err is the optional cause.
 	Err error
@@ -76,7 +76,7 @@ func failureOf(err error) callFailure {
 	}
 	f := callFailure{text: cmp.Or(text, "the handler failed")}
 	if retry, _ := errors.AsType[*RetryAfterError](err); retry != nil && retry.Delay > 0 {
-		f.delay = max(retry.Delay, time.Millisecond)
+		f.delay = retry.Delay
 	}
 	return f
 }

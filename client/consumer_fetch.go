@@ -65,6 +65,8 @@ type grant struct {
 	Error     string `json:"error"`
 	Count     uint   `json:"messages"` // see decodeFetch
 	messages  [][]byte
+
+	Times [][2]int64 `json:"times"` // an index, and the append time of the messages from there on
 }
 
 // fetch sends a request once. The worker retries by itself, because its leases count from the time of each attempt.

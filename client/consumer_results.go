@@ -54,7 +54,8 @@ func (w *worker) mustYield(b *batch) bool {
 	return w.isWindingDown() || b.next > b.Index && (hasBacklog && age > consumerBeat || age > w.policy.turn)
 }
 
-// fail records and reports the failure that ends a batch. An error after a cancellation is not the fault of the message.
+// fail records and reports the failure that ends a batch. An error after a cancellation is not the fault of the message,
+// and a chosen delay is no error.
 func (w *worker) fail(b *batch, err error, info *MessageInfo) {
 	f := failureOf(err)
 	w.mu.Lock()
@@ -63,7 +64,7 @@ func (w *worker) fail(b *batch, err error, info *MessageInfo) {
 		b.failure = f
 	}
 	w.mu.Unlock()
-	if counts {
+	if counts && f.delay == 0 {
 		w.report(err, info)
 	}
 }

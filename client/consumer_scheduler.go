@@ -129,7 +129,7 @@ func (w *worker) end(b *batch) {
 func (w *worker) ackOf(b *batch) leaseAck {
 	a := leaseAck{Stream: b.Stream, Lease: b.Lease, NextIndex: b.next, Keep: !b.hasEnded}
 	if b.hasEnded {
-		a.Error, a.RetryAfter = b.failure.text, min(b.failure.delay, w.retryAfterMax).Milliseconds()
+		a.Error, a.RetryAfter = b.failure.text, (min(b.failure.delay, w.retryAfterMax) + time.Millisecond - 1).Milliseconds()
 	}
 	return a
 }

@@ -1147,6 +1147,10 @@ paths:
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/SkipResult'}}
+        '204':
+          description: The cursors of the folder have moved.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
         '400': {$ref: '#/components/responses/Invalid'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
@@ -1234,6 +1238,28 @@ paths:
       responses:
         '204':
           description: Workers use the new period from their next renewal.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        default: {$ref: '#/components/responses/Error'}
+  /v1/stream/__ds/subscriptions/{id}/patterns:
+    parameters:
+      - {$ref: '#/components/parameters/subscription'}
+    post:
+      operationId: setSubscriptionPatterns
+      tags: [subscriptions]
+      summary: Replace the patterns and exclusions
+      description: Needs the scope `subscribe` for its streams, and for the new patterns.
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/PatternChange'}}
+      responses:
+        '204':
+          description: Streams that still match keep their cursors.
           headers:
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
         '400': {$ref: '#/components/responses/Invalid'}
@@ -2606,6 +2632,8 @@ components:
       properties:
         type: {type: string, enum: [webhook, pull-wake, fetch]}
         pattern: {type: string, description: '`*` stands for one segment of a name, and `**` for any number.'}
+        patterns: {type: array, items: {type: string}, description: Several patterns in place of `pattern`.}
+        exclude: {type: array, items: {type: string}, description: Patterns of streams to leave out.}
         streams: {type: array, items: {type: string}}
         webhook: {$ref: '#/components/schemas/WebhookTarget'}
         wake_stream: {type: string}
@@ -2635,7 +2663,9 @@ components:
         id: {type: string}
         subscription_id: {type: string}
         type: {type: string, enum: [webhook, pull-wake, fetch]}
-        pattern: {type: [string, 'null']}
+        pattern: {type: [string, 'null'], description: The first pattern.}
+        patterns: {type: array, items: {type: string}, description: All patterns. Only if there are several or an exclusion.}
+        exclude: {type: array, items: {type: string}}
         streams: {type: array, items: {$ref: '#/components/schemas/Link'}}
         webhook:
           oneOf:
@@ -2664,6 +2694,7 @@ components:
         paused_at: {type: integer, format: int64, description: In Unix milliseconds.}
         unattended_since: {type: integer, format: int64, description: In Unix milliseconds. The backlog has had no worker since then.}
         absent_workers: {type: integer, format: int64, description: Workers that have ignored available work for a lease period.}
+        waiting_streams: {type: integer, format: int64, description: Streams whose handler has chosen a delay.}
         stuck_streams: {type: integer, format: int64, description: Streams whose next message has failed at least five times.}
         running_since: {type: integer, format: int64, description: In Unix milliseconds. The start of the longest running call.}
         lost_streams: {type: integer, format: int64, description: Streams that lost unacknowledged data to expiry or retention.}
@@ -2702,6 +2733,7 @@ components:
         pending: {type: boolean, description: Only with `view=lag`.}
         index: {type: integer, format: int64, description: The first unacknowledged message. Only with `view=lag`.}
         lag: {type: integer, format: int64, description: Unacknowledged messages. Only with `view=lag`.}
+        retry_at: {type: integer, format: int64, description: In Unix milliseconds. The end of a wait. Only with `view=lag`.}
     Webhook:
       type: object
       required: [url, signing]
@@ -2729,7 +2761,9 @@ components:
       properties:
         id: {type: string}
         type: {type: string, enum: [webhook, pull-wake, fetch]}
-        pattern: {type: [string, 'null']}
+        pattern: {type: [string, 'null'], description: The first pattern.}
+        patterns: {type: array, items: {type: string}, description: All patterns. Only if there are several or an exclusion.}
+        exclude: {type: array, items: {type: string}}
         wake_stream: {type: [string, 'null']}
         webhook_url: {type: [string, 'null']}
         status: {type: string}
@@ -2757,11 +2791,19 @@ components:
         paused_at: {type: integer, format: int64, description: In Unix milliseconds.}
         unattended_since: {type: integer, format: int64, description: In Unix milliseconds. The backlog has had no worker since then.}
         absent_workers: {type: integer, format: int64, description: Workers that have ignored available work for a lease period.}
+        waiting_streams: {type: integer, format: int64, description: Streams whose handler has chosen a delay.}
         stuck_streams: {type: integer, format: int64, description: Streams whose next message has failed at least five times.}
         running_since: {type: integer, format: int64, description: In Unix milliseconds. The start of the longest running call.}
         lost_streams: {type: integer, format: int64, description: Streams that lost unacknowledged data to expiry or retention.}
         lost_bytes: {type: integer, format: int64, description: The size of the lost data.}
         lost_at: {type: integer, format: int64, description: In Unix milliseconds. The last loss.}
+    PatternChange:
+      type: object
+      required: [patterns, from]
+      properties:
+        patterns: {type: array, items: {type: string}}
+        exclude: {type: array, items: {type: string}}
+        from: {type: string, enum: [now, start], description: Where the existing streams begin that did not match before.}
     LeasePeriod:
       type: object
       required: [lease_ttl_ms]
@@ -2795,7 +2837,7 @@ components:
         next_index: {type: integer, format: int64, description: The first message that is not done.}
         error: {type: string, description: Why the message at `next_index` has failed.}
         keep: {type: boolean, description: The lease continues. Not allowed with `error`.}
-        retry_after_ms: {type: integer, format: int64, description: Replaces the backoff. Needs `error`.}
+        retry_after_ms: {type: integer, format: int64, description: Turns `error` into a wait of this length.}
     FetchResult:
       type: object
       required: [streams, revoked, more, lease_ttl_ms, waited_ms]
@@ -2807,7 +2849,7 @@ components:
         waited_ms: {type: integer, format: int64, description: The time from the arrival of the request to its last lease renewal.}
         rewound: {type: array, items: {type: integer, format: int64}, description: The revoked leases whose running message is redelivered.}
         paused: {type: boolean, description: Finish the running calls and return the leases.}
-        max_retry_after_ms: {type: integer, format: int64, description: Present if all nodes accept `retry_after_ms` and `whole_appends`.}
+        max_retry_after_ms: {type: integer, format: int64, description: The upper limit of `retry_after_ms`.}
     LeasedBatch:
       type: object
       description: Has either `messages` or `offset`.
@@ -2819,6 +2861,10 @@ components:
         next_index: {type: integer, format: int64, description: The index after the last message.}
         attempt: {type: integer, format: int64, description: The attempt number of the first message. It begins at 1.}
         key_prefix: {type: string, description: Append the index of a message to get its idempotency key.}
+        times:
+          type: array
+          items: {type: array, minItems: 2, maxItems: 2, items: {type: integer, format: int64}}
+          description: Pairs of an index and the append time of the messages from there on, in Unix milliseconds.
         messages: {type: array, items: {}}
         offset: {$ref: '#/components/schemas/Offset'}
         up_to_date: {type: boolean}
@@ -2896,16 +2942,18 @@ components:
         lease_ttl_ms: {type: integer, format: int64}
     Rewind:
       type: object
-      description: Has either `stream` and `offset`, or `all`.
+      description: Has one of `stream` with `offset`, `prefix` and `all`.
       properties:
         stream: {type: string}
-        offset: {type: string, description: 'An offset, `time:TIME`, or -1 for the start.'}
+        prefix: {type: string, description: Like `all` for one folder. It ends with a slash.}
+        offset: {type: string, description: 'An offset, `index:N`, `time:TIME`, or -1 for the start.'}
         all: {type: boolean, description: Moves all cursors to the start or to the time in `offset`.}
     Skip:
       type: object
-      required: [stream]
+      description: Has either `stream` or `prefix`.
       properties:
         stream: {type: string}
+        prefix: {type: string, description: A folder that ends with a slash. `offset` must then be `now` or `time:TIME`.}
         offset:
           type: string
           description: An offset, `index:N`, or `now` for the end. The default skips one message, or one append if the workers use raw wakes.

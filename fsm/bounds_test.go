@@ -193,9 +193,12 @@ func subscriptionBounds() map[string]bound {
 			w.now = w.now.Add(time.Minute)
 			return subs.RunTimers{Number: c.Number}
 		}},
-		"subs.RewindAll":  one(func(w *largeState) any { return subs.RewindAll{ID: subs.ID(fmt.Sprint("u", 1+w.IntN(many)))} }),
-		"subs.SetPaused":  one(func(*largeState) any { return subs.SetPaused{ID: "u1", IsPaused: true} }),
-		"subs.SetLease":   one(func(*largeState) any { return subs.SetLease{ID: "u1", TTL: time.Minute} }),
+		"subs.RewindAll": one(func(w *largeState) any { return subs.RewindAll{ID: subs.ID(fmt.Sprint("u", 1+w.IntN(many)))} }),
+		"subs.SetPaused": one(func(*largeState) any { return subs.SetPaused{ID: "u1", IsPaused: true} }),
+		"subs.SetLease":  one(func(*largeState) any { return subs.SetLease{ID: "u1", TTL: time.Minute} }),
+		"subs.SetPatterns": one(func(w *largeState) any {
+			return subs.SetPatterns{ID: "u2", Patterns: subs.Patterns{Include: []string{string(w.newName())}}}
+		}),
 		"subs.SetWebhook": one(func(w *largeState) any { return subs.SetWebhook{ID: "hook", URL: "https://h/" + string(w.newName())} }),
 		"subs.Release": one(func(w *largeState) any {
 			s := w.awake("all")

@@ -89,7 +89,7 @@ func TestAGroupFollowsItsModel(t *testing.T) {
 		})
 	}
 	for _, event := range []string{"inside an append", "retry", "single", "suspect", "closed", "trimmed", "lease again", "revoked", "late ack", "wake", "pass",
-		"pause"} {
+		"pause", "wait"} {
 		if seen[event] == 0 {
 			t.Errorf("%q is missing in %v", event, seen)
 		}
@@ -340,6 +340,9 @@ func (m *groupModel) fetch(worker int, hasFaults bool) {
 		}
 		if !a.Keep && oneIn(3) {
 			a.Error = fmt.Sprint("error ", m.index)
+			if m.level >= stream.TimersFeatureLevel && oneIn(2) {
+				a.RetryAfter = time.Duration(1+m.IntN(20)) * time.Second
+			}
 		}
 		a.To, a.Done, _ = m.FindMessage(b.Stream, b.next) // A removed message leaves the cursor.
 		c.Acks = append(c.Acks, a)
@@ -416,7 +419,7 @@ func (m *groupModel) checkUnleased(s *modelStream) {
 func (m *groupModel) checkGroup() {
 	s, keys, leases := m.group(), map[any]bool{}, map[subs.Lease]bool{}
 	want := subs.Group{Version: s.Group.Version, IsFetched: s.Group.IsFetched, Due: s.Group.Due, Revocations: s.Group.Revocations,
-		FetchedAt: s.Group.FetchedAt}
+		FetchedAt: s.Group.FetchedAt, TimeRepair: s.Group.TimeRepair, RetimeFrom: s.Group.RetimeFrom}
 	count := func(counter *int, applies bool) {
 		if applies {
 			*counter++
@@ -444,16 +447,18 @@ func (m *groupModel) checkGroup() {
 		if l.Rank != 0 {
 			pending = append(pending, name)
 		}
+		m.note("wait", l.Hold == subs.Waiting)
 		count(&want.Held, l.Hold != subs.NotHeld)
 		count(&want.HeldPending, l.Hold != subs.NotHeld && l.Rank != 0)
 		count(&want.Leased, l.Hold == subs.Leased || l.Hold == subs.Revoked)
-		count(&want.FailingLinks, l.Attempts > 0)
-		count(&want.StuckLinks, l.Errors+l.Crashes >= 5)
+		count(&want.WaitingLinks, l.Hold == subs.Waiting)
+		count(&want.FailingLinks, l.IsFailing())
+		count(&want.StuckLinks, l.IsFailing() && l.Errors+l.Crashes >= 5)
 		count(&want.ReadySuspects, l.Crashes > 0 && l.Expiries > 1 && l.QueueRank() != 0)
 		m.require(l.Errors+l.Crashes <= l.Attempts, "%+v has more faults than attempts", l)
-		keys[name] = l.Attempts > 0
+		keys[name] = l.IsFailing()
 		keys[subs.QueueEntry{Rank: l.Rank, Name: name}] = l.Rank != 0 && l.Hold == subs.NotHeld
-		keys[subs.Timer{At: l.At, Kind: subs.LinkTimer, Name: string(name)}] = l.Hold == subs.Revoked || l.Hold == subs.BackingOff
+		keys[subs.Timer{At: l.At, Kind: subs.LinkTimer, Name: string(name)}] = l.Hold != subs.NotHeld && l.Hold != subs.Leased
 	}
 	m.require(err == nil && s.Group == want && s.Pending == uint64(len(pending)), "got %+v, %v, want %+v and %v", s, err, want, pending)
 	m.checkRounds(s, pending)
@@ -472,7 +477,7 @@ func (m *groupModel) indexKeys(due stream.Time) map[any]bool {
 	err := errors.Join(
 		m.EachLinkError(m.number, func(name stream.Name, _ string) bool { return add(name) }),
 		m.engine.Queue(m.number, 0, math.MaxUint64, func(rank uint64, name stream.Name) bool { return add(subs.QueueEntry{Rank: rank, Name: name}) }),
-		m.engine.EachTimer(m.number, 0, func(at stream.Time, kind byte, name string) bool {
+		m.engine.EachTimer(m.number, 0, 0, "", func(at stream.Time, kind byte, name string) bool {
 			m.require(due != 0 && due <= at, "the timer of %s at %d is not scheduled by %d", name, at, due)
 			return add(subs.Timer{At: at, Kind: subs.TimerKind(kind), Name: name})
 		}))

@@ -41,8 +41,8 @@ func (s *subscriptionState) putWorker(c subs.WorkerChange) {
 }
 
 // Timers merges the stored timers of a subscription with the uncommitted changes.
-func (s *subscriptionState) Timers(number uint64, from stream.Time, limit int) (timers []subs.Timer) {
-	must(s.txn.engine.EachTimer(number, from, func(at stream.Time, kind byte, name string) bool {
+func (s *subscriptionState) Timers(number uint64, from subs.Timer, limit int) (timers []subs.Timer) {
+	must(s.txn.engine.EachTimer(number, from.At, byte(from.Kind), from.Name, func(at stream.Time, kind byte, name string) bool {
 		t := subs.Timer{At: at, Kind: subs.TimerKind(kind), Name: name}
 		_, isChanged := s.changedWorkers[workerKey{number, name}]
 		if t.Kind == subs.LinkTimer {
@@ -54,7 +54,7 @@ func (s *subscriptionState) Timers(number uint64, from stream.Time, limit int) (
 		return len(timers) < limit
 	}))
 	add := func(of uint64, t subs.Timer) {
-		if of == number && t.At != 0 && t.At >= from {
+		if of == number && t.At != 0 && t.Compare(from) >= 0 {
 			timers = append(timers, t)
 		}
 	}
@@ -73,6 +73,10 @@ func timerOf(w *subs.Worker) stream.Time {
 		return 0
 	}
 	return w.TimerAt
+}
+
+func (s *subscriptionState) LastTimeRepair() stream.RewindStep {
+	return stream.RewindStep{From: s.txn.globals.Rewind.From, To: s.txn.globals.Rewind.To}
 }
 
 func (s *subscriptionState) BranchedAt() uint64 { return s.txn.branchedAt }
@@ -97,9 +101,9 @@ func (s *subscriptionState) stageWorkers(b *storage.Batch) {
 func (c *linkChange) stageWork(b *storage.Batch, key linkKey) {
 	b.MoveTimer(key.number, byte(subs.LinkTimer), string(key.name), c.storedLink.TimerAt(), c.link.TimerAt())
 	switch {
-	case c.link.Attempts > 0 && c.errorText != "":
+	case c.link.IsFailing() && c.errorText != "":
 		b.PutLinkError(key.number, key.name, c.errorText)
-	case c.link.Attempts == 0 && c.storedLink.Attempts > 0:
+	case !c.link.IsFailing() && c.storedLink.IsFailing():
 		b.PutLinkError(key.number, key.name, "")
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"mainstem/stream"
 	"mainstem/stream/subs"
@@ -75,6 +76,18 @@ func (m *Machine) QueuedLinks(s *subs.Subscription, after uint64, limit int) (in
 // EachLinked calls visit with the names of the streams of a subscription until visit returns false.
 func (m *Machine) EachLinked(number uint64, visit func(stream.Name) bool) error {
 	return m.engine.Linked(number, "", visit)
+}
+
+// HasLinkIn reports whether a subscription is linked to a stream whose name has a prefix.
+func (m *Machine) HasLinkIn(number uint64, prefix string) (found bool, err error) {
+	if _, found, err = m.engine.Link(stream.Name(prefix), number); found || err != nil {
+		return found, err
+	}
+	err = m.engine.Linked(number, stream.Name(prefix), func(name stream.Name) bool {
+		found = strings.HasPrefix(string(name), prefix)
+		return false
+	})
+	return found, err
 }
 
 // Link returns one link with the state of its stream. ok is false if there is no such link.

@@ -111,9 +111,7 @@ func (s *subscriptionState) addToIndexes(sub *subs.Subscription) {
 	if sub.Owner != "" {
 		s.ownerCounts[sub.Owner]++
 	}
-	if p, ok := sub.Pattern(); ok {
-		s.index.Add(p, sub.Number)
-	}
+	s.index.AddAll(sub.Config.Patterns().Matcher(), sub.Number)
 	if w := sub.Config.WakeStream; w != "" {
 		s.byWakeStream[w] = append(s.byWakeStream[w], sub.Number) // the highest number so far
 	}
@@ -127,9 +125,7 @@ func (s *subscriptionState) removeFromIndexes(sub *subs.Subscription) {
 			delete(s.ownerCounts, sub.Owner)
 		}
 	}
-	if p, ok := sub.Pattern(); ok {
-		s.index.Remove(p, sub.Number)
-	}
+	s.index.RemoveAll(sub.Config.Patterns().Matcher(), sub.Number)
 	if w := sub.Config.WakeStream; w != "" {
 		s.byWakeStream[w] = slices.DeleteFunc(s.byWakeStream[w],
 			func(number uint64) bool { return number == sub.Number })
@@ -210,6 +206,11 @@ func (s *subscriptionState) put(sub *subs.Subscription) {
 		s.addToIndexes(sub)
 	case sub.Deleted && !before.Deleted:
 		s.removeFromIndexes(before)
+	case sub.Changing != nil && before.Changing == nil:
+		s.index.RemoveAll(before.Config.Patterns().Matcher(), sub.Number)
+		s.index.AddAll(sub.Config.Patterns().Matcher(), sub.Number)
+		s.epoch++
+		fallthrough
 	case sub.Config.URL != before.Config.URL:
 		s.txn.countSubscription(before, true)
 		s.txn.countSubscription(sub, false)

@@ -51,7 +51,8 @@ func TestFetchCountsNoCrashIfTheWorkerReturns(t *testing.T) {
 		g.pass(30 * time.Second)
 		a := g.fetch("cut off").has("a 0-1 [0] attempt 2")
 		g.pass(30 * time.Second)
-		g.equal(g.stuck("crashes"), "[2]")
+		link, _, _ := g.n.Link(g.subscription().Number, "a")
+		g.equal(link.Work.Crashes, 2)
 		for range 2 { // a retry
 			g.fetch("cut off", acks(a.failedAt(0)), `"max_streams":0`).has()
 		}

@@ -39,6 +39,10 @@ func (n *testNode) FindMessage(name stream.Name, index uint64) (stream.Offset, u
 	return n.database().FindMessage(name, index)
 }
 
+func (n *testNode) AppendTimes(name stream.Name, from stream.Offset, count uint64, visit func(uint64, stream.Time)) error {
+	return n.database().AppendTimes(name, from, count, visit)
+}
+
 func (n *testNode) IndexAfterAppend(name stream.Name, index uint64) (uint64, error) {
 	return n.database().IndexAfterAppend(name, index)
 }
@@ -161,6 +165,7 @@ type fetchedBatch struct {
 	UpToDate              bool   `json:"up_to_date"`
 	Closed, Trimmed       bool
 	Crashes               int
+	Times                 [][2]int64
 	Messages              json.RawMessage
 }
 

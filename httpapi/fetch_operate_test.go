@@ -139,7 +139,7 @@ func TestFetchShowsWorkersAndStuckStreams(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		g.fetch("new", `"max_streams":0`).has()
 		g.equal(membersOf(g.status()["workers"], "worker"), "[new]")
-		g.equal(g.stuck("error")[1], "the lease of worker busy has expired")
+		g.equal(g.stuck("stream"), "[fails]") // The expired leases are no failures.
 	})
 }
 

@@ -24,7 +24,7 @@ func TestFetchWaitsDuringAPause(t *testing.T) {
 		g.post("pause", "").want(g, 204)
 		do(g.s, "PUT", groupPath, wakeGroup).want(g, 200)
 		g.post("claim", `{"worker":"old"}`).wantRejection(g.T, 409, "NO_PENDING_WORK")
-		g.equal(g.health("status", "paused_at", "unattended_since", "absent_workers"), []any{"active", since, nil, nil})
+		g.equal(g.health("status", "paused_at", "unattended_since", "absent_workers"), []any{"active", since, nil, 1}) // It has sent no request.
 		idle := g.await("w")
 		g.post("resume", "").want(g, 204)
 		f = g.ended(idle)
@@ -186,8 +186,9 @@ func TestChosenDelaysDoNotLengthenTheBackoff(t *testing.T) {
 }
 
 func TestATrimOfTheFailedMessageEndsItsDelay(t *testing.T) {
-	const later = `,"error":"e","retry_after_ms":600000`
-	for _, isRetention := range []bool{false, true} {
+	const failure, wait = `,"error":"e"`, `,"error":"e","retry_after_ms":600000`
+	for i := range 4 {
+		isRetention, later, counter := i%2 == 1, []string{failure, wait}[i/2], []string{"failing_streams", "waiting_streams"}[i/2]
 		withGroup(t, fetchGroup, func(g *testGroup) {
 			c := create("a", jsonType, "[0]")
 			if isRetention {
@@ -204,11 +205,11 @@ func TestATrimOfTheFailedMessageEndsItsDelay(t *testing.T) {
 			g.fetch("w", acks(g.fetch("w").has("a 0-2 [0,1]").ack(1, later))).has()
 			trimTo(first) // The failed message stays.
 			g.fetch("w").has()
-			g.equal(g.health("failing_streams"), "[1]")
+			g.equal(g.health(counter), "[1]")
 
 			third, waiting := g.write("a", "2"), g.await("w")
 			trimTo(second)
-			g.equal(g.status()["failing_streams"], nil)
+			g.equal(g.status()[counter], nil)
 			a := g.ended(waiting).has("a 2-3 [2] trimmed")
 
 			g.write("a", "3")

@@ -23,9 +23,9 @@ func TestFetchSharesStreamsAndCountsMessages(t *testing.T) {
 		g.equal([]bool{first.More, a.UpToDate}, "[true false]")
 		second := g.fetch("two").parse()
 		g.equal(second.text(), fmt.Sprintf(`{"streams":[{"stream":"b%%20c","lease":%d,"index":0,"next_index":1,"attempt":1,`+
-			`"key_prefix":"b%%20c:%d:","up_to_date":true,"messages":[0]}],"revoked":[],"more":false,"lease_ttl_ms":30000,"waited_ms":0,`+
-			`"max_retry_after_ms":600000}`,
-			second.Streams[0].Lease, tail.Incarnation))
+			`"key_prefix":"b%%20c:%d:","up_to_date":true,"times":[[0,%d]],"messages":[0]}],"revoked":[],"more":false,`+
+			`"lease_ttl_ms":30000,"waited_ms":0,"max_retry_after_ms":2592000000}`,
+			second.Streams[0].Lease, tail.Incarnation, time.Now().UnixMilli()))
 		g.fetch("two", acks(second.Streams[0].done())).has()
 
 		lost := g.fetch("one", acks(a.done()), `"max_messages":2`)

@@ -26,6 +26,10 @@ func (n *testNode) EachLinked(number uint64, visit func(stream.Name) bool) error
 	return n.database().EachLinked(number, visit)
 }
 
+func (n *testNode) HasLinkIn(number uint64, prefix string) (bool, error) {
+	return n.database().HasLinkIn(number, prefix)
+}
+
 func (n *testNode) EachLinkOf(name stream.Name, visit func(*subs.Subscription, subs.Link) bool) error {
 	return n.database().EachLinkOf(name, visit)
 }

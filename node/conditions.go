@@ -2,11 +2,13 @@ package node
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"mainstem/cluster"
 	"mainstem/fsm"
 	"mainstem/internal/conditions"
+	"mainstem/stream"
 )
 
 const (
@@ -14,6 +16,8 @@ const (
 	logTimeAheadMax = 10 * time.Second
 	// pendingAgeMax is also the limit of the alert DeliveryLag.
 	pendingAgeMax = time.Hour
+	// unattendedMax is also the limit of the alert NoWorkers.
+	unattendedMax = 5 * time.Minute
 	// subscriptionsInterval is the time between two looks at all subscriptions.
 	subscriptionsInterval = 5 * time.Second
 )
@@ -63,6 +67,10 @@ func watchSubscriptions(list *conditions.List, now func() time.Time, read func()
 		n := failing().Failing
 		return clusterFault(n > 0, "subscriptions fail (%d); `mainstem subscription list` shows the reasons", n)
 	})
+	for kind, isLong := range map[*conditions.Kind]bool{conditions.WorkersAway: false, conditions.NoWorkers: true} {
+		current := stats()
+		list.Watch(kind, func() []conditions.Fault { return unattendedFault(current(), now(), isLong) })
+	}
 	list.Watch(conditions.SubscriptionLag, func() []conditions.Fault {
 		lagging := pending().Lagging
 		if len(lagging) == 0 {
@@ -74,6 +82,24 @@ func watchSubscriptions(list *conditions.List, now func() time.Time, read func()
 		}
 		return clusterFault(age > pendingAgeMax, "subscription %q has had unprocessed data for %s%s", lagging[0].ID, cluster.FormatAge(age), note)
 	})
+}
+
+// unattendedFault names the first subscription that has had no workers for longer than unattendedMax, or else for less.
+func unattendedFault(stats fsm.SubscriptionStats, now time.Time, isLong bool) []conditions.Fault {
+	var texts []string
+	for _, s := range slices.Concat(stats.Groups, stats.Others) {
+		since := s.UnattendedSince(stream.TimeOf(now))
+		if age := now.Sub(time.UnixMilli(int64(since))); since != 0 && age > unattendedMax == isLong {
+			texts = append(texts, fmt.Sprintf("subscription %q has had a backlog and no workers for %s", s.ID, cluster.FormatAge(age)))
+		}
+	}
+	switch len(texts) {
+	case 0:
+		return nil
+	case 1:
+		return clusterFault(true, "%s", texts[0])
+	}
+	return clusterFault(true, "%s; `mainstem subscription list` shows all %d", texts[0], len(texts))
 }
 
 func clusterFault(stands bool, format string, args ...any) []conditions.Fault {

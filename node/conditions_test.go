@@ -8,6 +8,8 @@ import (
 	"mainstem/fsm"
 	"mainstem/internal/conditions"
 	"mainstem/internal/conditions/conditionstest"
+	"mainstem/stream"
+	"mainstem/stream/subs"
 )
 
 func TestConditionsOfTimeAndSubscriptionsStartAndEnd(t *testing.T) {
@@ -25,8 +27,15 @@ func TestConditionsOfTimeAndSubscriptionsStartAndEnd(t *testing.T) {
 			conditions.LogTimeSetBack:    func() { rewound = time.Hour },
 			conditions.SubscriptionsFail: func() { stats.Failing = 1 },
 			conditions.SubscriptionLag:   func() { stats.Lagging = laggingSince(time.Now().Add(-pendingAgeMax)) },
+			conditions.WorkersAway:       func() { stats.Groups = unattendedFor(time.Minute) },
+			conditions.NoWorkers:         func() { stats.Groups = unattendedFor(unattendedMax) },
 		} {
 			conditionstest.Cycle(t, kind, conditionstest.Checked(list), damage, repair)
 		}
 	})
+}
+
+func unattendedFor(d time.Duration) []*subs.Subscription {
+	return []*subs.Subscription{{ID: "mail", Config: subs.Config{Kind: subs.FetchOnly, LeaseTTL: time.Second},
+		Pending: 1, Queue: subs.Queue{State: subs.Ready}, OfferedSince: stream.TimeOf(time.Now().Add(-d))}}
 }

@@ -23,10 +23,12 @@ const (
 
 var (
 	pendingStreamsDesc = groupDesc("mainstem_subscription_pending_streams",
-		"Number of streams with unacknowledged messages, including leased and failing streams."+ofGroups)
+		"Number of streams with unacknowledged messages, including leased and failing streams, but not waiting ones."+ofGroups)
+	waitingStreamsDesc = groupDesc("mainstem_subscription_waiting_streams",
+		"Number of streams whose handler has asked for the next message at a later time."+ofGroups)
 	failingStreamsDesc = groupDesc("mainstem_subscription_failing_streams", "Number of streams whose next message has failed."+ofGroups)
 	stuckStreamsDesc   = groupDesc("mainstem_subscription_stuck_streams",
-		"Number of streams whose next message has failed at least five times, not counting chosen retry delays."+ofGroups)
+		"Number of streams whose next message has failed at least five times."+ofGroups)
 	workersDesc = groupDesc("mainstem_subscription_workers",
 		"Number of workers, except those that have ignored available work for a lease period."+ofGroups)
 	failingWorkersDesc = groupDesc("mainstem_subscription_failing_workers",
@@ -51,8 +53,8 @@ func groupDesc(name, help string) *prometheus.Desc {
 type groupCollector struct{ machine *fsm.Machine }
 
 func (groupCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{pendingStreamsDesc, failingStreamsDesc, stuckStreamsDesc, workersDesc, failingWorkersDesc,
-		longestCallDesc, pausedDesc, unattendedDesc, lostBytesDesc, lastLossDesc, failedDeliveriesDesc} {
+	for _, desc := range []*prometheus.Desc{pendingStreamsDesc, waitingStreamsDesc, failingStreamsDesc, stuckStreamsDesc, workersDesc,
+		failingWorkersDesc, longestCallDesc, pausedDesc, unattendedDesc, lostBytesDesc, lastLossDesc, failedDeliveriesDesc} {
 		out <- desc
 	}
 }
@@ -64,6 +66,7 @@ func (c groupCollector) Collect(out chan<- prometheus.Metric) {
 	}
 	for _, s := range stats.Groups {
 		gauge(pendingStreamsDesc, s, float64(s.Pending))
+		gauge(waitingStreamsDesc, s, float64(s.Group.WaitingLinks))
 		gauge(failingStreamsDesc, s, float64(s.Group.FailingLinks))
 		gauge(stuckStreamsDesc, s, float64(s.Group.StuckLinks))
 		if a, err := s.Attendance(c.machine.EachWorker, now); err == nil { // A failed read must not fail the whole scrape.

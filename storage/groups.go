@@ -55,9 +55,12 @@ func (e *Engine) EachLinkError(number uint64, fn func(name stream.Name, text str
 	return e.eachOfGroup(number, groupErrors, nil, func(key, v []byte) (bool, error) { return fn(stream.Name(key), string(v)), nil })
 }
 
-// EachTimer calls fn with the timers of a subscription from a time on, in order, until fn returns false.
-func (e *Engine) EachTimer(number uint64, from stream.Time, fn func(at stream.Time, kind byte, name string) bool) error {
-	return e.eachOfGroup(number, groupTimers, appendNumbers(nil, uint64(from)), func(key, _ []byte) (bool, error) {
+// EachTimer calls fn with the timers of a subscription from a place in the index on, in order, until fn returns false.
+func (e *Engine) EachTimer(
+	number uint64, from stream.Time, fromKind byte, fromName string, fn func(at stream.Time, kind byte, name string) bool,
+) error {
+	first := append(append(appendNumbers(nil, uint64(from)), fromKind), fromName...)
+	return e.eachOfGroup(number, groupTimers, first, func(key, _ []byte) (bool, error) {
 		if len(key) <= 9 {
 			return false, fmt.Errorf("%w: timer key %x is too short", ErrCorrupt, key)
 		}

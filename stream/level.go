@@ -85,6 +85,8 @@ const (
 	PeerTLSFeatureLevel = 14
 	// CloseWillFeatureLevel records whether a failed stream ends with the will of its writer.
 	CloseWillFeatureLevel = 14
+	// TimersFeatureLevel makes a chosen retry delay a wait, and added pattern lists, and rewinds and skips of a folder.
+	TimersFeatureLevel = 14
 )
 
 // ErrNewerLevel is wrapped by the error for an envelope above FeatureLevel.
@@ -102,6 +104,17 @@ const FetchSubscriptionVersion = 4
 
 // PolicySubscriptionVersion is the first byte of each SubscriptionCommand that needs ConsumerPolicyFeatureLevel.
 const PolicySubscriptionVersion = 5
+
+// TimersSubscriptionVersion is the first byte of each SubscriptionCommand that needs TimersFeatureLevel.
+const TimersSubscriptionVersion = 6
+
+var subscriptionLevels = [256]byte{
+	ExtendedSubscriptionVersion: PositionsFeatureLevel,
+	QueueSubscriptionVersion:    QueueFeatureLevel,
+	FetchSubscriptionVersion:    FetchFeatureLevel,
+	PolicySubscriptionVersion:   ConsumerPolicyFeatureLevel,
+	TimersSubscriptionVersion:   TimersFeatureLevel,
+}
 
 // RequiredFeatureLevel returns the feature level that a node needs to apply a command.
 func RequiredFeatureLevel(c Command) byte {
@@ -130,17 +143,8 @@ func fieldsFeatureLevel(c Command) byte {
 	case RewindTime:
 		return BoundsFeatureLevel
 	case SubscriptionCommand:
-		if len(c.Encoded) > 0 && c.Encoded[0] == ExtendedSubscriptionVersion {
-			return PositionsFeatureLevel
-		}
-		if len(c.Encoded) > 0 && c.Encoded[0] == QueueSubscriptionVersion {
-			return QueueFeatureLevel
-		}
-		if len(c.Encoded) > 0 && c.Encoded[0] == FetchSubscriptionVersion {
-			return FetchFeatureLevel
-		}
-		if len(c.Encoded) > 0 && c.Encoded[0] == PolicySubscriptionVersion {
-			return ConsumerPolicyFeatureLevel
+		if len(c.Encoded) > 0 && subscriptionLevels[c.Encoded[0]] != 0 {
+			return subscriptionLevels[c.Encoded[0]]
 		}
 	case TierCommand:
 		return tierFeatureLevel

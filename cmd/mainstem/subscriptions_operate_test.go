@@ -41,8 +41,8 @@ func TestAnOperatorRepairsASubscription(t *testing.T) {
 	awaitWakeFrom(strings.TrimSuffix(skipped, "3") + "0")
 
 	for args, want := range map[string]string{
-		"rewind mailer":                                 "either STREAM or --all",
-		"rewind mailer orders/1 --all":                  "either STREAM or --all",
+		"rewind mailer":                                 "either STREAM, --prefix or --all",
+		"rewind mailer orders/1 --all":                  "either STREAM, --prefix or --all",
 		"rewind mailer --all --offset=1":                "omit --offset",
 		"skip mailer other":                             "not linked",
 		"create s --pattern=a --wake-stream=w --from=1": "now or start",

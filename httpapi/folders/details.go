@@ -111,6 +111,9 @@ func (d *streamDetails) addSubscriptions(all Subscriptions, s *stream.State, now
 		default:
 			acked = 0
 		}
+		if !l.IsFailing() {
+			l.Attempts = 0
+		}
 		d.Subscriptions = append(d.Subscriptions,
 			linkedSubscription{sub.ID, sub.Status(), l.Acked.String(), s.End - acked, l.Attempts, sub.PausedAt, sub.UnattendedSince(now)})
 		return true

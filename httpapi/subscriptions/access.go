@@ -12,7 +12,7 @@ import (
 	"mainstem/stream/subs"
 )
 
-// NeedsWorker returns the permissions for a fetch or a claim, both of which can acknowledge messages: subscribe on the pattern,
+// NeedsWorker returns the permissions for a fetch or a claim, both of which can acknowledge messages: subscribe on the patterns,
 // or on each stream of a subscription without one. The receiver of a webhook has the token of its wake instead. None of these
 // permits a read; see mayInline.
 func (a *API) NeedsWorker(c *request.Context) ([]request.Permission, error) {
@@ -27,8 +27,8 @@ func (a *API) NeedsWorker(c *request.Context) ([]request.Permission, error) {
 	case err != nil || isFetch && sub.Config.Kind == subs.Webhook:
 		return nil, err
 	}
-	if p, ok := sub.Pattern(); ok {
-		return []request.Permission{{Action: auth.Subscribe, Pattern: &p}}, nil
+	if sub.Config.Pattern != "" {
+		return hideTargets(requirePatterns(sub.Config.Patterns())), nil
 	}
 	return a.requireSubscription(c, sub)
 }
@@ -71,6 +71,8 @@ func (a *API) NeedsManage(c *request.Context) ([]request.Permission, error) {
 		return a.needsExisting(c, id)
 	case action == "streams" && method == http.MethodPost:
 		return a.needsAddStreams(c, id)
+	case action == "patterns" && method == http.MethodPost:
+		return a.needsSetPatterns(c, id)
 	}
 	return needsAdmin(c)
 }
@@ -82,7 +84,7 @@ func (a *API) needsCreate(c *request.Context, id subs.ID) ([]request.Permission,
 	if err != nil {
 		return nil, err
 	}
-	list := append(requirePattern(config.Pattern), requireSubscribe(config.Streams)...)
+	list := append(requirePatterns(config.Patterns()), requireSubscribe(config.Streams)...)
 	if wakes := config.WakeStream; wakes != "" {
 		list = append(list, request.Permission{Action: auth.Append, Stream: wakes, Target: string(wakes)})
 	}
@@ -106,6 +108,15 @@ func (a *API) needsAddStreams(c *request.Context, id subs.ID) ([]request.Permiss
 	return append(list, requireSubscribe(names)...), err
 }
 
+func (a *API) needsSetPatterns(c *request.Context, id subs.ID) ([]request.Permission, error) {
+	cmd, err := patternChangeOf(c)
+	if err != nil {
+		return nil, err
+	}
+	list, err := a.needsExisting(c, id)
+	return append(list, requirePatterns(cmd.Patterns)...), err
+}
+
 func (a *API) needsExisting(c *request.Context, id subs.ID) ([]request.Permission, error) {
 	sub, err := a.find(c.Ctx(), id)
 	switch {
@@ -120,7 +131,7 @@ func (a *API) needsExisting(c *request.Context, id subs.ID) ([]request.Permissio
 // requireSubscription returns the permissions for an existing subscription. Error messages do not
 // contain its streams.
 func (a *API) requireSubscription(c *request.Context, sub *subs.Subscription) ([]request.Permission, error) {
-	list := requirePattern(sub.Config.Pattern)
+	list := requirePatterns(sub.Config.Patterns())
 	links, err := a.links(c, sub.Number, shownStreamsMax)
 	if err != nil {
 		return nil, err
@@ -130,25 +141,25 @@ func (a *API) requireSubscription(c *request.Context, sub *subs.Subscription) ([
 			list = append(list, request.Permission{Action: auth.Subscribe, Stream: l.Name})
 		}
 	}
-	for i := range list {
-		list[i].Target = ""
-	}
 	if len(list) == 0 { // a subscription without a pattern from which all streams were removed
 		list = append(list, request.Permission{Action: auth.Admin})
 	}
-	return list, nil
+	return hideTargets(list), nil
 }
 
-// requirePattern returns the permission for the pattern of a subscription, which may be empty.
-func requirePattern(pattern string) []request.Permission {
-	if pattern == "" {
-		return nil
+func hideTargets(list []request.Permission) []request.Permission {
+	for i := range list {
+		list[i].Target = ""
 	}
-	p, rejection := subs.ParsePattern(pattern)
-	if rejection != nil { // impossible, because the pattern was parsed before
-		return []request.Permission{{Action: auth.Admin}}
+	return list
+}
+
+// requirePatterns ignores the exclusions, so they replace no right.
+func requirePatterns(patterns subs.Patterns) (list []request.Permission) {
+	for _, p := range patterns.Matcher().Include {
+		list = append(list, request.Permission{Action: auth.Subscribe, Pattern: &p, Target: "all streams that match " + p.String()})
 	}
-	return []request.Permission{{Action: auth.Subscribe, Pattern: &p, Target: "all streams that match " + pattern}}
+	return list
 }
 
 func requireSubscribe(names []stream.Name) (list []request.Permission) {
@@ -171,7 +182,7 @@ func (a *API) Audit(c *request.Context) (name string, attrs []any) {
 		name = "create subscription"
 	case method == http.MethodDelete && action == "":
 		name = "delete subscription"
-	case method == http.MethodDelete, method == http.MethodPost && (action == "streams" || action == "webhook" || action == "lease"):
+	case method == http.MethodDelete, method == http.MethodPost && slices.Contains([]string{"streams", "patterns", "webhook", "lease"}, action):
 		name = "change subscription"
 	case method == http.MethodPost && (action == "wake" || action == "rewind" || action == "skip" || action == "pause" || action == "resume"):
 		name = action + " subscription"

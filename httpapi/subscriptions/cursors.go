@@ -1,9 +1,9 @@
 package subscriptions
 
 import (
-	"cmp"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"mainstem/httpapi/request"
 	"mainstem/stream"
@@ -12,29 +12,31 @@ import (
 
 // The requests in this file let operators move cursors. They are extensions of the protocol.
 
-// rewind responds to POST of rewind. It moves one cursor back, or all.
+// cursorRequest is the body of a rewind or a skip.
+type cursorRequest struct {
+	Stream string  `json:"stream"`
+	Folder *string `json:"prefix"`
+	Offset string  `json:"offset"`
+	All    bool    `json:"all"`
+}
+
+// rewind responds to POST of rewind. It moves one cursor back, those of a folder, or all.
 func (a *API) rewind(c *request.Context, id subs.ID) error {
-	var q struct {
-		Stream string `json:"stream"`
-		Offset string `json:"offset"`
-		All    bool   `json:"all"`
-	}
+	var q cursorRequest
 	if err := parseJSON(c, &q); err != nil {
 		return err
 	}
-	at := positionOf(q.Offset, stream.TimePosition)
-	if q.All {
-		if q.Stream != "" || q.Offset != "" && q.Offset != "-1" && at == nil {
-			return invalidRequest("all moves each cursor; omit stream, and omit offset or use a time such as time:2026-12-26T10:00:00Z")
-		}
-		return a.rewindAll(c, subs.RewindAll{ID: id, To: max(cmp.Or(at, &stream.Position{}).At, 0)})
+	if q.All || q.Folder != nil {
+		return a.moveCursors(c, subs.RewindAll{ID: id}, q)
 	}
 	name, rejection := subs.ParsePath(q.Stream)
 	if rejection != nil {
 		return rejection
 	}
 	cmd := subs.Rewind{ID: id, Stream: name}
-	if at != nil {
+	at, index := positionOf(q.Offset, stream.TimePosition), positionOf(q.Offset, stream.IndexPosition)
+	switch {
+	case at != nil:
 		to, isDone, err := a.findTime(c, id, name, *at)
 		if err != nil {
 			return err
@@ -42,18 +44,72 @@ func (a *API) rewind(c *request.Context, id subs.ID) error {
 		if cmd.To = &to; !isDone {
 			return c.WriteNoContent()
 		}
-	} else if q.Offset != "-1" {
+	case index != nil && a.Groups != nil:
+		if _, _, err := a.findLink(c, id, name); err != nil {
+			return err
+		}
+		to, done, err := a.findMessage(name, index.Number)
+		if err != nil {
+			return err
+		}
+		cmd.To, cmd.Done = &to, done
+	case q.Offset != "-1":
 		to, err := stream.ParseOffset(q.Offset)
 		if err != nil {
 			return &subs.Rejection{Code: subs.InvalidOffset, Detail: "offset is missing or malformed; " +
-				"use a Stream-Next-Offset of the stream, a time such as time:2026-12-26T10:00:00Z, or -1 for its start"}
+				"use a Stream-Next-Offset of the stream, index:NUMBER, a time such as time:2026-12-26T10:00:00Z, or -1 for its start"}
 		}
 		cmd.To = &to
 	}
-	if _, err := a.submit(c.Ctx(), cmd); err != nil {
+	return a.operate(c, cmd)
+}
+
+func (a *API) findMessage(name stream.Name, index uint64) (to stream.Offset, done uint64, err error) {
+	to, done, err = a.Groups.FindMessage(name, index)
+	if isRejection(err) {
+		err = subs.CursorNotMoved(name, err.Error())
+	}
+	return to, done, err
+}
+
+// moveCursors rewinds or skips many streams.
+func (a *API) moveCursors(c *request.Context, cmd subs.RewindAll, q cursorRequest) (err error) {
+	at := positionOf(q.Offset, stream.TimePosition)
+	switch {
+	case q.Stream != "" || q.All && q.Folder != nil:
+		return invalidRequest("the request names its streams twice; send only one of stream, prefix and all")
+	case at != nil:
+		cmd.To = max(at.At, 1)
+	case cmd.Skips && q.Offset != "now":
+		return invalidRequest("a skip of a folder needs an offset; use now to drop its whole backlog, or a time such as time:2026-12-26T10:00:00Z")
+	case !cmd.Skips && q.Offset != "" && q.Offset != "-1":
+		return invalidRequest("this offset belongs to one stream; omit offset, or use a time such as time:2026-12-26T10:00:00Z")
+	}
+	if q.Folder != nil {
+		if cmd.Folder, err = stream.ParseNamePrefix(strings.TrimLeft(*q.Folder, "/")); err != nil {
+			return invalidRequest(err.Error())
+		}
+		if !strings.HasSuffix(cmd.Folder, "/") && !strings.HasSuffix(cmd.Folder, "%2F") {
+			return invalidRequest("the folder does not end with a slash; add one, because users/4 would also select the streams of users/42")
+		}
+		if err := a.checkFolder(c, cmd.ID, cmd.Folder); err != nil {
+			return err
+		}
+	}
+	return a.operateInSteps(c, cmd)
+}
+
+// checkFolder keeps a misspelt folder from looking like a success.
+func (a *API) checkFolder(c *request.Context, id subs.ID, folder string) error {
+	sub, err := a.find(c.Ctx(), id)
+	if err != nil {
 		return err
 	}
-	return c.WriteNoContent()
+	isLinked, err := a.Subscriptions.HasLinkIn(sub.Number, folder)
+	if err == nil && !isLinked {
+		return &subs.Rejection{Code: subs.InvalidOffset, Detail: "the subscription has no streams in this folder; check its name"}
+	}
+	return err
 }
 
 // positionOf returns nil unless the text is a position of this kind.
@@ -86,25 +142,14 @@ func (a *API) findLink(c *request.Context, id subs.ID, name stream.Name) (sub *s
 	return sub, link, err
 }
 
-func (a *API) rewindAll(c *request.Context, cmd subs.RewindAll) error {
-	out, err := a.submitInBulk(c, cmd)
-	if err != nil {
-		return err
-	}
-	if err := a.continueSteps(c, out, awaitedStepsMax); err != nil {
-		return err
-	}
-	return c.WriteNoContent()
-}
-
-// skip responds to POST of skip. It moves one cursor forward.
+// skip responds to POST of skip. It moves one cursor forward, or those of a folder.
 func (a *API) skip(c *request.Context, id subs.ID) error {
-	var q struct {
-		Stream string `json:"stream"`
-		Offset string `json:"offset"`
-	}
+	var q cursorRequest
 	if err := parseJSON(c, &q); err != nil {
 		return err
+	}
+	if q.Folder != nil {
+		return a.moveCursors(c, subs.RewindAll{ID: id, Skips: true}, q)
 	}
 	name, rejection := subs.ParsePath(q.Stream)
 	if rejection != nil {
@@ -118,17 +163,14 @@ func (a *API) skip(c *request.Context, id subs.ID) error {
 	cmd := subs.Skip{ID: id, To: subs.Cursor{Stream: name}}
 	isStuckGone := link.Trimmed && (link.Work.Attempts > 0 || link.Work.Trimmed || link.Work.Hold != subs.NotHeld)
 	switch index := positionOf(q.Offset, stream.IndexPosition); {
-	case q.Offset == "" && !link.Pending:
+	case q.Offset == "" && !link.Pending && link.Work.Hold != subs.Waiting:
 		err = subs.CursorNotMoved(name, "nothing is pending")
 	case q.Offset == "now", q.Offset == "" && link.Resume == link.Tail: // Only the close can be left.
 		cmd.To.Offset, cmd.To.Closed = link.Tail, link.Closed
 	case q.Offset == "" && isStuckGone:
 		cmd.To.Offset = link.Resume // The failed or hung message is gone, and the next one has not been tried.
 	case index != nil && hasIndexes:
-		cmd.To.Offset, cmd.Done, err = a.Groups.FindMessage(name, index.Number)
-		if isRejection(err) {
-			err = subs.CursorNotMoved(name, err.Error())
-		}
+		cmd.To.Offset, cmd.Done, err = a.findMessage(name, index.Number)
 	case q.Offset != "":
 		if cmd.To.Offset, err = stream.ParseOffset(q.Offset); err != nil {
 			err = subs.CursorNotMoved(name, "offset is malformed; use a Stream-Next-Offset of the stream, index:NUMBER, or now for its end")
@@ -162,7 +204,7 @@ func isFetched(sub *subs.Subscription, link subs.LinkInfo) bool {
 // isFailedOrRunning reports whether a worker has tried the next message of a stream. A wake shows this only for all its streams.
 func isFailedOrRunning(sub *subs.Subscription, link subs.LinkInfo) bool {
 	if isFetched(sub, link) {
-		return link.Work.Attempts > 0 || link.Work.Hold == subs.Leased
+		return link.Work.IsFailing() || link.Work.Hold == subs.Leased || link.Work.Hold == subs.Waiting
 	}
 	return sub.Phase != subs.Idle && sub.Phase != subs.Announced
 }

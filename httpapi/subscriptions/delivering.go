@@ -46,7 +46,7 @@ func (a *API) listDelivering(c *request.Context) error {
 func (a *API) delivering(name stream.Name) ([]subs.ID, error) {
 	ids := []subs.ID{}
 	a.Subscriptions.EachSubscription(func(s *subs.Subscription) bool {
-		if p, ok := s.Pattern(); ok && p.Match(name) && s.Config.WakeStream != name {
+		if s.Config.Patterns().Matcher().Match(name) && s.Config.WakeStream != name {
 			ids = append(ids, s.ID)
 		}
 		return true

@@ -22,6 +22,7 @@ type Groups interface {
 	ReuseIterators() (stop func())
 	IndexAt(name stream.Name, o stream.Offset) (uint64, error)
 	IndexAfterAppend(name stream.Name, index uint64) (uint64, error)
+	AppendTimes(name stream.Name, from stream.Offset, count uint64, visit func(before uint64, at stream.Time)) error
 	FindMessage(name stream.Name, index uint64) (o stream.Offset, before uint64, err error)
 }
 
@@ -116,9 +117,9 @@ func (f *fetch) mustPropose() (bool, error) {
 	return f.worker == nil || f.hasOtherLeases(sub) || f.mayLease(f.offer(sub)) || f.looksAbsent(sub), nil
 }
 
-// looksAbsent reports whether a worker without a free slot must show that it is alive.
+// looksAbsent reports whether a worker must show that it is alive, because it has no free slot or the subscription is paused.
 func (f *fetch) looksAbsent(sub *subs.Subscription) bool {
-	return f.cmd.StreamsMax == 0 && sub.IsAbsent(f.worker, f.Replica.LatestLogTime().Add(sub.Config.LeaseTTL/2))
+	return (f.cmd.StreamsMax == 0 || sub.IsPaused()) && sub.IsAbsent(f.worker, f.Replica.LatestLogTime().Add(sub.Config.LeaseTTL/2))
 }
 
 // leaseTTL returns the lease period that applied to the last command.
@@ -137,6 +138,11 @@ func (f *fetch) attempt() (isDone bool, pause time.Duration, err error) {
 		return true, 0, nil
 	case f.hasOtherLeases(sub):
 		err = f.propose(false)
+	case sub.IsPaused() && sub.OfferedSince != 0:
+		f.out.IsPaused, pause = true, sub.Config.LeaseTTL/8
+		if f.looksAbsent(sub) {
+			err = f.propose(false)
+		}
 	default:
 		f.out.IsPaused = sub.IsPaused()
 		pause, err = f.leaseInTurn(sub)

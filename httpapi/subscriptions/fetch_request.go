@@ -86,7 +86,7 @@ func (a *API) fetchCommand(c *request.Context, sub *subs.Subscription, q *fetchR
 	// A request without acks may propose nothing, and must still find the leases of a lost response.
 	mustWait, mentioned := len(q.Acks) == 0, make(map[uint64]bool, len(q.Acks))
 	for _, ack := range q.Acks {
-		parsed, err := ack.parse()
+		parsed, err := ack.parse(a.retryAfterMax())
 		if err != nil {
 			return cmd, err
 		}
@@ -107,7 +107,14 @@ func (a *API) fetchCommand(c *request.Context, sub *subs.Subscription, q *fetchR
 	return cmd, err
 }
 
-func (k *leaseAck) parse() (subs.LeaseAck, error) {
+func (a *API) retryAfterMax() time.Duration {
+	if a.Cluster.Supports(stream.TimersFeatureLevel) {
+		return subs.RetryAfterMax
+	}
+	return subs.Level13RetryAfterMax
+}
+
+func (k *leaseAck) parse(retryAfterMax time.Duration) (subs.LeaseAck, error) {
 	name, rejection := subs.ParsePath(k.Stream)
 	switch {
 	case k.Stream == "" || k.Lease == 0 || k.NextIndex == nil || *k.NextIndex > stream.IntegerMax:
@@ -127,7 +134,7 @@ func (k *leaseAck) parse() (subs.LeaseAck, error) {
 		}
 	}
 	if k.RetryAfter != nil {
-		ms := min(*k.RetryAfter, uint64(subs.RetryAfterMax.Milliseconds()))
+		ms := min(*k.RetryAfter, uint64(retryAfterMax.Milliseconds()))
 		ack.RetryAfter = max(time.Duration(ms)*time.Millisecond, subs.RetryAfterMin)
 	}
 	return ack, nil

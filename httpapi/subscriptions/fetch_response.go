@@ -22,7 +22,7 @@ type fetchBody struct {
 	LeaseTTL int64    `json:"lease_ttl_ms"`
 	Waited   int64    `json:"waited_ms"`
 	Paused   bool     `json:"paused,omitempty"`
-	// RetryAfterMax also shows that every node accepts retry_after_ms.
+
 	RetryAfterMax int64 `json:"max_retry_after_ms,omitempty"`
 }
 
@@ -40,6 +40,14 @@ type batch struct {
 	Closed    bool        `json:"closed,omitempty"`
 	Trimmed   bool        `json:"trimmed,omitempty"`
 	Error     string      `json:"error,omitempty"`
+
+	times []appendTime
+}
+
+// appendTime is the time of the messages from an index on.
+type appendTime struct {
+	index uint64
+	at    stream.Time
 }
 
 const (
@@ -47,6 +55,8 @@ const (
 	batchOverhead = 256
 	// usualMessageBytesMax keeps a worker that wants few messages from causing a long read.
 	usualMessageBytesMax = 4 << 10
+	// responseTimesMax limits the append times in one response. Each has at most timeBytes.
+	responseTimesMax, timeBytes = 100_000, 34
 )
 
 // mayInline reports whether the response may contain data of a stream. A proxy or an authorisation service that decides by the path
@@ -89,14 +99,15 @@ func (f *fetch) awaitData() error {
 
 // encode copies the messages into the body as they are stored. Package json would parse them again.
 func (f *fetch) encode(q *fetchRequest) ([]byte, error) {
-	var room, promised, overhead int // promised is the part of room for the grants that follow
+	var room, promised, overhead, times int // promised is the part of room for the grants that follow
 	for _, g := range f.out.Grants {
 		if overhead += batchOverhead + 2*len(g.Stream); f.mayInline(f.c, g.Stream) {
 			room = int(min(uint64(room)+g.Bytes(), subs.FetchBytesMax))
 		}
 		promised += int(min(g.Bytes(), subs.BatchBytesMin))
+		times = min(times+int(min(g.Bytes()/2, q.MaxMessages)), responseTimesMax)
 	}
-	if !f.c.Permit.ResponseMemory.Reserve(2*room + overhead) { // the body, and the chunk that is being copied
+	if !f.c.Permit.ResponseMemory.Reserve(2*room + overhead + times*timeBytes) { // the body, and the chunk that is being copied
 		room = 0
 	}
 	body := append(make([]byte, 0, min(room, promised)+overhead+batchOverhead), `{"streams":[`...)
@@ -116,14 +127,16 @@ func (f *fetch) encode(q *fetchRequest) ([]byte, error) {
 		case err != nil:
 			return nil, err
 		}
-		if body = appendObject(body, b); b.Offset == "" {
-			body = append(body[:len(body)-1], `,"messages":[`...)
+		body = appendObject(body, b)
+		body = appendTimes(body[:len(body)-1], b.times)
+		if b.Offset == "" {
+			body = append(body, `,"messages":[`...)
 			start := len(body)
 			body = appendMessages(body, chunk, g.Done, b.NextIndex-b.Index)
 			room -= len(body) - start
-			body = append(body, "]}"...)
+			body = append(body, ']')
 		}
-		body = append(body, ',')
+		body = append(body, "},"...)
 	}
 	rest := appendObject(nil, f.summary(q))
 	return append(append(bytes.TrimSuffix(body, []byte(",")), "],"...), rest[1:]...), nil
@@ -131,7 +144,7 @@ func (f *fetch) encode(q *fetchRequest) ([]byte, error) {
 
 func (f *fetch) summary(q *fetchRequest) fetchBody {
 	return fetchBody{Revoked: append([]uint64{}, f.out.Revoked...), Rewound: f.rewound(q), Paused: f.out.IsPaused,
-		More: f.out.Pending, LeaseTTL: f.leaseTTL().Milliseconds(), Waited: f.waited.Milliseconds(), RetryAfterMax: subs.RetryAfterMax.Milliseconds()}
+		More: f.out.Pending, LeaseTTL: f.leaseTTL().Milliseconds(), Waited: f.waited.Milliseconds(), RetryAfterMax: f.retryAfterMax().Milliseconds()}
 }
 
 // rewound returns the revoked leases whose running message will be delivered again.
@@ -181,9 +194,43 @@ func (f *fetch) batchOf(g *subs.Grant, chunk *stream.Chunk, count uint64, comple
 			b.NextIndex = min(end, max(b.NextIndex, next))
 		}
 	}
+	if err := f.addTimes(&b, g.From, first); err != nil {
+		return b, err
+	}
 	b.UpToDate = b.NextIndex == tail
 	b.Closed = g.Closed && b.UpToDate
 	return b, nil
+}
+
+// addTimes adds the append times to a batch, and ends it where the response has no room for more. first is the index at from.
+func (f *fetch) addTimes(b *batch, from stream.Offset, first uint64) error {
+	if b.Index >= b.NextIndex {
+		return nil
+	}
+	limit := responseTimesMax / len(f.out.Grants)
+	return f.Groups.AppendTimes(b.Stream, from, b.NextIndex-first, func(before uint64, at stream.Time) {
+		switch index := first + before; {
+		case index <= b.Index:
+			b.times = append(b.times[:0], appendTime{b.Index, at})
+		case at == b.times[len(b.times)-1].at:
+		case len(b.times) < limit:
+			b.times = append(b.times, appendTime{index, at})
+		default:
+			b.NextIndex = min(b.NextIndex, index)
+		}
+	})
+}
+
+func appendTimes(body []byte, times []appendTime) []byte {
+	separator := `,"times":[[`
+	for _, t := range times {
+		body = append(strconv.AppendUint(append(body, separator...), t.index, 10), ',')
+		body, separator = strconv.AppendInt(body, int64(t.at), 10), "],["
+	}
+	if len(times) > 0 {
+		body = append(body, "]]"...)
+	}
+	return body
 }
 
 func (f *fetch) indexesOf(g *subs.Grant) (first, end, tail uint64, err error) {

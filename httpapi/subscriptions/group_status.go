@@ -63,7 +63,7 @@ func (a *API) describeGroup(c *request.Context, sub *subs.Subscription) (b group
 		return l
 	}
 	err := a.Groups.EachLinkError(sub.Number, func(name stream.Name, text string) bool {
-		if l := link(name); l.Work.Attempts > 0 {
+		if l := link(name); l.Work.IsFailing() {
 			if l.Trimmed || !a.mayShowError(c, name) { // The message can have been erased.
 				text = ""
 			}
@@ -98,6 +98,9 @@ func (a *API) describeGroup(c *request.Context, sub *subs.Subscription) (b group
 
 func (a *API) describeStuck(l subs.LinkInfo, text string) stuckBody {
 	b := stuckBody{Stream: l.Name, Attempts: l.Work.Attempts, Crashes: l.Work.Crashes, Error: text, RetryAt: l.Work.TimerAt()}
+	if !l.Work.IsFailing() {
+		b.Attempts = 0
+	}
 	b.Index, b.Lag = a.lagOf(l)
 	if l.Trimmed { // After a trim, the next message is not the one that failed.
 		b.Index = nil

@@ -14,6 +14,7 @@ type healthBody struct {
 	UnattendedSince stream.Time `json:"unattended_since,omitempty"`
 	AbsentWorkers   int         `json:"absent_workers,omitempty"`
 	StuckStreams    int         `json:"stuck_streams,omitempty"`
+	WaitingStreams  int         `json:"waiting_streams,omitempty"`
 	RunningSince    stream.Time `json:"running_since,omitempty"`
 	LostStreams     uint64      `json:"lost_streams,omitempty"`
 	LostBytes       uint64      `json:"lost_bytes,omitempty"`
@@ -22,15 +23,16 @@ type healthBody struct {
 
 // lagBody has the members that view=lag adds to a stream.
 type lagBody struct {
-	Pending bool    `json:"pending,omitempty"`
-	Index   *uint64 `json:"index,omitempty"`
-	Lag     *uint64 `json:"lag,omitempty"`
+	Pending bool        `json:"pending,omitempty"`
+	Index   *uint64     `json:"index,omitempty"`
+	Lag     *uint64     `json:"lag,omitempty"`
+	RetryAt stream.Time `json:"retry_at,omitempty"` // the end of a wait
 }
 
 func (a *API) describeHealth(s *subs.Subscription) (healthBody, error) {
 	now := a.Replica.LatestLogTime()
 	b := healthBody{PausedAt: s.PausedAt, UnattendedSince: s.UnattendedSince(now), StuckStreams: s.Group.StuckLinks,
-		LostStreams: s.Lost.Streams, LostBytes: s.Lost.Bytes, LostAt: s.Lost.At}
+		WaitingStreams: s.Group.WaitingLinks, LostStreams: s.Lost.Streams, LostBytes: s.Lost.Bytes, LostAt: s.Lost.At}
 	if a.Groups == nil {
 		return b, nil
 	}
@@ -43,6 +45,9 @@ func (a *API) describeLags(links []subs.LinkInfo, into []linkBody) {
 	searches := 0
 	for i, l := range links {
 		into[i].Pending = l.Pending
+		if l.Work.Hold == subs.Waiting {
+			into[i].RetryAt = l.Work.At
+		}
 		if l.Resume != l.Tail {
 			searches++
 		}

@@ -32,6 +32,7 @@ type subscriptionRequest struct {
 	WakeOn      []string `json:"wake_on"`
 	MinInterval int64    `json:"min_interval_ms"`
 	From        string   `json:"from"`
+	patternList
 }
 
 // creation is a parsed subscriptionRequest.
@@ -68,7 +69,7 @@ func (a *API) create(c *request.Context, id subs.ID) error {
 	defer done()
 	out, err := a.submitInBulk(c, cmd)
 	if err != nil {
-		return a.explainTooMany(c, &cmd, err)
+		return a.explainOtherPatterns(c, &cmd, a.explainTooMany(c, &cmd, err))
 	}
 	if err := a.continueSteps(c, out, steps); err != nil {
 		return err
@@ -89,7 +90,15 @@ func (a *API) parseConfig(q *subscriptionRequest) (config subs.Config, err error
 	if config.Kind, rejection = subs.ParseKind(q.Type); rejection != nil {
 		return config, rejection
 	}
-	config.Pattern, config.Description = q.Pattern, q.Description
+	if q.Pattern != "" {
+		q.Patterns = append(q.Patterns, q.Pattern)
+	}
+	patterns, err := q.parse()
+	if err != nil {
+		return config, err
+	}
+	config.SetPatterns(patterns)
+	config.Description = q.Description
 	if config.Streams, err = parseStreamPaths(q.Streams); err != nil {
 		return config, err
 	}
@@ -182,6 +191,7 @@ type subscriptionBody struct {
 	CreatedAt      string       `json:"created_at"`
 	Status         string       `json:"status"`
 	Description    *string      `json:"description"`
+	patternList
 	wakeOptions
 	LastError string `json:"last_error,omitempty"`
 	groupBody
@@ -263,7 +273,7 @@ func (a *API) describe(c *request.Context, sub *subs.Subscription) (*subscriptio
 		Description: nullIfEmpty(sub.Config.Description),
 		Streams:     make([]linkBody, len(links)), LeaseTTL: sub.Config.LeaseTTL.Milliseconds(),
 		CreatedAt:   time.UnixMilli(int64(sub.CreatedAt)).UTC().Format("2006-01-02T15:04:05.000Z"),
-		wakeOptions: wakeOptionsOf(sub),
+		patternList: patternListOf(sub), wakeOptions: wakeOptionsOf(sub),
 	}
 	for i, l := range links {
 		b.Streams[i] = linkBody{Path: l.Name, LinkType: l.Type(), AckedOffset: l.Acked.String()}
@@ -319,6 +329,7 @@ type listedSubscription struct {
 	Workers      int         `json:"worker_count,omitempty"`
 	Leased       int         `json:"leased_streams,omitempty"`
 	Failing      int         `json:"failing_streams,omitempty"`
+	patternList
 	wakeOptions
 	healthBody
 }
@@ -367,7 +378,8 @@ func describeListed(s *subs.Subscription, deliveryError string) listedSubscripti
 		Pattern: nullIfEmpty(s.Config.Pattern), WakeStream: nullIfEmpty(s.Config.WakeStream), URL: nullIfEmpty(s.Config.URL),
 		Pending: s.Pending, Generation: s.Generation, Holder: nullIfEmpty(s.Holder), Retries: s.Retries,
 		PendingSince: s.PendingSince, CanWake: canWake(s), LastError: s.FailureReason(deliveryError),
-		Workers: s.Group.Workers, Leased: s.Group.Leased, Failing: s.Group.FailingLinks, wakeOptions: wakeOptionsOf(s),
+		Workers: s.Group.Workers, Leased: s.Group.Leased, Failing: s.Group.FailingLinks,
+		patternList: patternListOf(s), wakeOptions: wakeOptionsOf(s),
 	}
 	if s.NextAttempt != 0 {
 		l.NextAttempt = new(int64(s.NextAttempt))

@@ -88,3 +88,15 @@ func (a *API) operate(c *request.Context, cmd subs.Command) error {
 	}
 	return c.WriteNoContent()
 }
+
+// operateInSteps is operate for a command that visits the streams of a subscription.
+func (a *API) operateInSteps(c *request.Context, cmd subs.Command) error {
+	out, err := a.submitInBulk(c, cmd)
+	if err != nil {
+		return err
+	}
+	if err := a.continueSteps(c, out, awaitedStepsMax); err != nil {
+		return err
+	}
+	return c.WriteNoContent()
+}

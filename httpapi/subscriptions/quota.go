@@ -75,7 +75,7 @@ func (a *API) checkRoomForWake(c *request.Context, config *subs.Config) error {
 func subscriptionBytesMax(all replica.Quotas, created *subs.Config, names []stream.Name) (limit uint64) {
 	if created != nil {
 		names = append(slices.Clip(names), created.WakeStream)
-		if p, rej := subs.ParsePattern(created.Pattern); rej == nil {
+		for _, p := range created.Patterns().Matcher().Include {
 			names = append(names, stream.Name(strings.TrimSuffix(p.Prefix(), "/")))
 		}
 	}

@@ -34,6 +34,8 @@ type Database interface {
 	Link(number uint64, name stream.Name) (link subs.LinkInfo, ok bool, err error)
 	// EachLinked visits the streams of a subscription until visit returns false.
 	EachLinked(number uint64, visit func(stream.Name) bool) error
+	// HasLinkIn reports whether the name of a linked stream has a prefix.
+	HasLinkIn(number uint64, prefix string) (bool, error)
 	// EachLinkOf visits the subscriptions of a stream until visit returns false.
 	EachLinkOf(name stream.Name, visit func(*subs.Subscription, subs.Link) bool) error
 }
@@ -142,6 +144,8 @@ func (a *API) Serve(c *request.Context) error {
 		return methodNotAllowed(c, "GET, PUT, DELETE")
 	case "streams":
 		return post(a.addStreams)
+	case "patterns":
+		return post(a.setPatterns)
 	case "callback":
 		return post(a.callback)
 	case "fetch":

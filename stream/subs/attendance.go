@@ -6,7 +6,8 @@ import (
 	"mainstem/stream"
 )
 
-// Idle workers write nothing, so silence does not show that a worker is dead. Silence while work is on offer does.
+// Idle workers write nothing, so silence does not show that a worker is dead. Silence while work is on offer does. A pause
+// keeps the work on offer for this purpose, and waiting workers then report regularly.
 
 // Attendance sums up the workers of a subscription.
 type Attendance struct {
@@ -44,7 +45,7 @@ func (s *Subscription) IsAbsent(w *Worker, now stream.Time) bool {
 
 // UnattendedSince returns since when a backlog has had no worker, or 0 if that is less than a lease period.
 func (s *Subscription) UnattendedSince(now stream.Time) stream.Time {
-	if s.Group.Busy+s.Group.Leased > 0 {
+	if s.Group.Busy+s.Group.Leased > 0 || s.IsPaused() {
 		return 0
 	}
 	return s.ignoredSince(s.Group.FetchedAt, now)
@@ -53,21 +54,22 @@ func (s *Subscription) UnattendedSince(now stream.Time) stream.Time {
 // ignoredSince returns since when work has been on offer after a last activity, or 0 if that is less than a lease period.
 func (s *Subscription) ignoredSince(activeAt, now stream.Time) stream.Time {
 	since := max(cmp.Or(s.OfferedSince, s.PendingSince), activeAt) // Older feature levels have no OfferedSince.
-	if !s.offersWork() || now < since.Add(s.Config.LeaseTTL) {
+	if !s.offersWork() || s.IsPaused() && s.OfferedSince == 0 || now < since.Add(s.Config.LeaseTTL) {
 		return 0
 	}
 	return since
 }
 
-// offersWork reports whether a new worker would get a stream. The leader calls a webhook, so that needs no waiting worker.
+// offersWork reports whether a new worker would get a stream, unless the subscription is paused. The leader calls a webhook, so that
+// needs no waiting worker.
 func (s *Subscription) offersWork() bool {
-	return s.Config.Kind != Webhook && s.Pending > 0 && s.mayLease() && s.Group.Exclusive == 0
+	return s.Config.Kind != Webhook && s.Pending > 0 && s.hasReadyStream() && s.Group.Exclusive == 0
 }
 
 // noteOffers maintains Subscription.OfferedSince at the end of a decision.
 func (d *decision) noteOffers() {
 	for _, s := range d.change.Subscriptions {
-		if !s.offersWork() {
+		if !s.offersWork() || s.IsPaused() && !(d.hasWaits() && s.Group.Version != 0) {
 			s.OfferedSince = 0
 		} else if s.OfferedSince == 0 && !d.isLevel12() {
 			s.OfferedSince = d.now

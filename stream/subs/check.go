@@ -26,6 +26,10 @@ func CheckCommand(b []byte) error {
 		return checkNames(c.To.Stream)
 	case Fetch:
 		return c.check()
+	case SetPatterns:
+		if normal, rej := c.Patterns.Normalised(); rej != nil || len(normal.Include) == 0 || !normal.Equal(c.Patterns) {
+			return errors.New("subs: the patterns are missing or not normalised")
+		}
 	case SetLease:
 		if !isLeaseTTL(c.TTL) {
 			return errors.New("subs: the lease period is out of range")

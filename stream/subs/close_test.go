@@ -170,18 +170,18 @@ func TestRewindDeliversAgainAndFencesTheWake(t *testing.T) {
 	first := w.tail("e/a")
 	w.close("e/a", 4)
 	tail, inside, foreign := w.tail("e/a"), stream.Offset{Incarnation: first.Incarnation, Pos: 3}, w.tail("other")
-	w.rejected(0, Rewind{"s", "e/a", &first}, InvalidOffset) // forward
+	w.rejected(0, Rewind{ID: "s", Stream: "e/a", To: &first}, InvalidOffset) // forward
 	w.must(0, StartWake{Number: n, WakeID: "w1"})
 	w.finish(n, "e/a")
-	for _, bad := range []Rewind{{"s", "e/a", &inside}, {"s", "e/a", &foreign}, {"s", "other", nil}, {"s", "e/none", nil}} {
+	for _, bad := range []Rewind{{"s", "e/a", &inside, 0}, {"s", "e/a", &foreign, 0}, {"s", "other", nil, 0}, {"s", "e/none", nil, 0}} {
 		w.rejected(0, bad, InvalidOffset)
 	}
-	w.rejected(0, Rewind{"none", "e/a", nil}, SubscriptionNotFound)
+	w.rejected(0, Rewind{ID: "none", Stream: "e/a", To: nil}, SubscriptionNotFound)
 	w.wantPending(n, 0)
-	w.must(0, Rewind{"s", "e/a", &tail}) // only the close
+	w.must(0, Rewind{ID: "s", Stream: "e/a", To: &tail}) // only the close
 	w.wantPending(n, 1)
 	w.must(0, StartWake{Number: n, WakeID: "w2"})
-	w.must(0, Rewind{"s", "e/a", &first})
+	w.must(0, Rewind{ID: "s", Stream: "e/a", To: &first})
 	w.rejected(0, Ack{Number: n, Generation: 2, WakeID: "w2", WebhookResponse: true}, Fenced)
 	if got := w.acked("s", "e/a"); got != first {
 		t.Fatalf("got the cursor %v, want %v", got, first)
@@ -189,8 +189,8 @@ func TestRewindDeliversAgainAndFencesTheWake(t *testing.T) {
 	trimmed := *w.streams["e/a"]
 	trimmed.Earliest = first.Pos
 	w.setStream("e/a", &trimmed, false, 0)
-	w.rejected(0, Rewind{"s", "e/a", &stream.Offset{Incarnation: first.Incarnation}}, InvalidOffset)
-	w.must(0, Rewind{"s", "e/a", nil})
+	w.rejected(0, Rewind{ID: "s", Stream: "e/a", To: &stream.Offset{Incarnation: first.Incarnation}}, InvalidOffset)
+	w.must(0, Rewind{ID: "s", Stream: "e/a", To: nil})
 	if got := w.acked("s", "e/a"); got != first {
 		t.Fatalf("got the cursor %v, want the earliest offset %v", got, first)
 	}

@@ -40,31 +40,36 @@ func AppendCommand(b []byte, c Command) []byte {
 // versionOf returns the first byte of an encoded command, from which package stream derives its
 // feature level.
 func versionOf(c Command) byte {
-	var extended, queued, fetched, hasPolicy bool
+	var extended, queued, fetched, hasPolicy, isTimed bool
 	switch c := c.(type) {
 	case Create:
 		extended = c.Config.WakeOn != OnAppend || c.Config.MinInterval != 0
 		queued, fetched = c.FromStart, c.Config.Kind == FetchOnly
-		hasPolicy = c.RequiresSubscribe
+		hasPolicy, isTimed = c.RequiresSubscribe, c.Config.HasPatternList()
 	case Ack:
 		extended = slices.ContainsFunc(c.Acks, func(a Cursor) bool { return a.Closed })
 		queued = c.Lenient
 	case Rewind:
-		extended = true
+		extended, isTimed = true, c.Done != 0
 	case RewindAll:
-		queued, fetched = true, c.To != 0
+		queued, fetched, isTimed = true, c.To != 0, c.Folder != "" || c.Skips
 	case Skip:
 		queued, fetched = true, c.Done != 0
 	case SetWebhook:
 		queued = true
 	case Fetch:
 		fetched, hasPolicy = true, slices.ContainsFunc(c.Acks, func(a LeaseAck) bool { return a.RetryAfter != 0 })
+		isTimed = slices.ContainsFunc(c.Acks, func(a LeaseAck) bool { return a.RetryAfter > Level13RetryAfterMax })
 	case RunTimers:
 		fetched = true
 	case SetPaused, SetLease:
 		hasPolicy = true
+	case SetPatterns:
+		isTimed = true
 	}
 	switch {
+	case isTimed:
+		return stream.TimersSubscriptionVersion
 	case hasPolicy:
 		return stream.PolicySubscriptionVersion
 	case fetched:
@@ -82,7 +87,7 @@ func DecodeCommand(b []byte) (Command, error) {
 	if len(b) < 2 {
 		return nil, errMalformed
 	}
-	if b[0] < version || b[0] > stream.PolicySubscriptionVersion {
+	if b[0] < version || b[0] > stream.TimersSubscriptionVersion {
 		return nil, unknownVersion(b[0])
 	}
 	c, err := decodeKind(commandKind(b[1]), b[2:])
@@ -140,6 +145,8 @@ func decodeKind(kind commandKind, body []byte) (Command, error) {
 		return decode[SetPaused](body)
 	case kindSetLease:
 		return decode[SetLease](body)
+	case kindSetPatterns:
+		return decode[SetPatterns](body)
 	}
 	return nil, fmt.Errorf("subs: this version of mainstem does not support command kind %d; "+
 		"start the version that wrote it, or upgrade this node", kind)
@@ -232,6 +239,9 @@ func decodeVersioned[T any](b []byte) (v T, err error) {
 // have a compact binary encoding instead of JSON.
 const linkVersion = 1
 
+// excusedLinkVersion replaces linkVersion if Work.IsExcused holds. WaitsSince is then the last number.
+const excusedLinkVersion = 2
+
 // The flags of an encoded link.
 const (
 	linkExplicit     = 1 << iota
@@ -252,7 +262,7 @@ func AppendLink(b []byte, l Link) []byte {
 	hasWork, hasFaults := l.Work != Work{}, l.Faults != Faults{}
 	flags |= flagIf(l.Explicit, linkExplicit) | flagIf(l.Rank != 0, linkHasRank) | flagIf(hasWork, linkHasWork) |
 		flagIf(l.SawClose, linkSawClose) | flagIf(l.Trimmed, linkTrimmed) | flagIf(hasFaults, linkHasFaults)
-	b = append(b, linkVersion, flags)
+	b = append(b, max(linkVersion, flagIf(l.IsExcused, excusedLinkVersion)), flags)
 	b = binary.AppendUvarint(b, l.Acked.Incarnation)
 	b = binary.AppendUvarint(b, l.Acked.Pos)
 	if l.WakeOn != OnAppend {
@@ -271,6 +281,9 @@ func AppendLink(b []byte, l Link) []byte {
 			b = binary.AppendUvarint(b, n)
 		}
 	}
+	if l.IsExcused {
+		b = binary.AppendUvarint(b, uint64(l.WaitsSince))
+	}
 	return b
 }
 
@@ -283,7 +296,7 @@ func flagIf(isSet bool, flag byte) byte {
 
 // DecodeLink decodes a Link.
 func DecodeLink(b []byte) (Link, error) {
-	if len(b) < 2 || b[0] != linkVersion {
+	if len(b) < 2 || b[0] != linkVersion && b[0] != excusedLinkVersion {
 		return Link{}, errMalformed
 	}
 	wakeOn := slices.Index(linkFlags[:], b[1]&^(linkExplicit|linkHasRank|linkHasWork|linkSawClose|linkTrimmed|linkHasFaults))
@@ -291,19 +304,23 @@ func DecodeLink(b []byte) (Link, error) {
 		return Link{}, errMalformed
 	}
 	l := Link{Explicit: b[1]&linkExplicit != 0, WakeOn: WakeOn(wakeOn)}
-	fields := append(make([]*uint64, 0, 17), &l.Acked.Incarnation, &l.Acked.Pos)
+	fields := append(make([]*uint64, 0, 18), &l.Acked.Incarnation, &l.Acked.Pos)
 	if l.WakeOn != OnAppend {
 		fields = append(fields, &l.AckedClose, &l.ClosedDuring)
 	}
 	if b[1]&linkHasRank != 0 {
 		fields = append(fields, &l.Rank, &l.Round, &l.Goal)
 	}
-	var hold, at, turnEnd uint64
+	var hold, at, turnEnd, waitsSince uint64
 	if b[1]&linkHasWork != 0 {
 		fields = append(fields, &l.Done, &l.Attempts, &l.Singles, &hold, &l.Lease, &at)
 	}
 	if b[1]&linkHasFaults != 0 {
 		fields = append(fields, &l.Errors, &l.Crashes, &l.Expiries, &turnEnd)
+	}
+	l.IsExcused = b[0] == excusedLinkVersion
+	if l.IsExcused {
+		fields = append(fields, &waitsSince)
 	}
 	rest := b[2:]
 	for _, field := range fields {
@@ -313,10 +330,10 @@ func DecodeLink(b []byte) (Link, error) {
 		}
 		*field, rest = n, rest[size:]
 	}
-	if len(rest) > 0 || hold > uint64(BackingOff) {
+	if len(rest) > 0 || hold > uint64(Waiting) {
 		return Link{}, errMalformed
 	}
 	l.Hold, l.At, l.SawClose, l.Trimmed = Hold(hold), stream.Time(at), b[1]&linkSawClose != 0, b[1]&linkTrimmed != 0
-	l.TurnEnd = stream.Time(turnEnd)
+	l.TurnEnd, l.WaitsSince = stream.Time(turnEnd), stream.Time(waitsSince)
 	return l, nil
 }

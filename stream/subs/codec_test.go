@@ -51,12 +51,12 @@ func sampleCommands() []Command {
 		Create{ID: "c", Config: Config{Kind: Webhook, Pattern: "a", URL: "https://h/", LeaseTTL: time.Second,
 			WakeOn: OnClose, MinInterval: time.Minute}},
 		Ack{Number: 9, Generation: 3, WakeID: "w_1", Acks: []Cursor{{"a", at, true}}, WebhookResponse: true},
-		Rewind{"s", "a", &at}, Rewind{ID: "s", Stream: "a"},
+		Rewind{"s", "a", &at, 0}, Rewind{ID: "s", Stream: "a"},
 		RewindAll{ID: "s"}, Skip{ID: "s", To: Cursor{"a", at, true}}, SetWebhook{"s", "https://h/"},
 		Ack{Number: 9, Generation: 3, WakeID: "w_1", Lenient: true},
 		Create{ID: "f", Config: Config{Kind: Webhook, Pattern: "a", URL: "https://h/", LeaseTTL: time.Second}, FromStart: true},
 		Create{ID: "g", Config: Config{Kind: FetchOnly, Pattern: "a", LeaseTTL: time.Second}},
-		RewindAll{"s", epoch}, Skip{"s", Cursor{"a", at, false}, 2}, RunTimers{9}, Fetch{Number: 9, Worker: "w"},
+		RewindAll{ID: "s", To: epoch}, Skip{"s", Cursor{"a", at, false}, 2}, RunTimers{9}, Fetch{Number: 9, Worker: "w"},
 		Fetch{9, "w", 2, 3, []LeaseAck{{Lease{"a", 11}, at, 4, "e", false, 0}, {Lease: Lease{"b", 12}, Keep: true}}, 5, true, true, true},
 		SetPaused{"s", true}, SetLease{"s", time.Minute},
 		Fetch{Number: 9, Worker: "w", Acks: []LeaseAck{{Lease: Lease{"a", 11}, Error: "e", RetryAfter: time.Second}}},
@@ -80,7 +80,7 @@ func sampleSubscription() *Subscription {
 		NextAttempt: epoch + 2, Failed: true, NotBefore: epoch + 4, Pending: 3, PendingSince: epoch + 3, Trigger: "a/b", Linking: true,
 		LinkedUpTo: "a/c", Deleted: true,
 		FirstURL: "https://g/", FromStart: true, Queue: Queue{State: Filling, WalkedUpTo: "a/d", Head: 5, Listed: 6, Last: 7, RewindTo: epoch},
-		Group:  Group{12, true, epoch + 7, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0},
+		Group:  Group{12, true, epoch + 7, 0, 1, 2, 3, 4, 5, 6, 7, 0, 8, 9, 0, 0, stream.RewindStep{}, Timer{}},
 		Rounds: Rounds{Current: 2, Since: epoch + 5, NextSince: epoch + 6, NextLinks: 1}}
 }
 
@@ -135,7 +135,7 @@ func TestEncodingsAreGolden(t *testing.T) {
 	for _, l := range []Link{{}, {Explicit: true, Acked: stream.Offset{Incarnation: 300, Pos: 1 << 50}},
 		{WakeOn: OnAppendOrClose, AckedClose: 7}, {Explicit: true, WakeOn: OnClose, ClosedDuring: 3},
 		{Rank: 300, Round: 4, Goal: 500}, {WakeOn: OnClose, AckedClose: 7, Rank: 2},
-		{Rank: 2, Work: Work{1, 2, 3, Leased, 11, epoch, true, false, Faults{}}}, {Work: Work{Trimmed: true}},
+		{Rank: 2, Work: Work{1, 2, 3, Leased, 11, epoch, true, false, false, 0, Faults{}}}, {Work: Work{Trimmed: true}},
 		{Work: Work{Attempts: 3, Faults: Faults{1, 2, 4, epoch}}}} {
 		b := AppendLink(nil, l)
 		if got, err := DecodeLink(b); err != nil || got != l {
@@ -154,9 +154,41 @@ func TestEncodingsAreGolden(t *testing.T) {
 	golden(t, "encodings.golden", lines)
 }
 
+func TestEncodingsOfLevel14AreGolden(t *testing.T) {
+	patterns := Patterns{[]string{"a/*", "b/*"}, []string{"a/b"}}
+	var lines []string
+	for _, c := range []Command{
+		SetPatterns{"s", patterns, true, Quota{PerStream: 7}}, RewindAll{"s", epoch, "a/", true}, Rewind{"s", "a", &stream.Offset{Incarnation: 7}, 2},
+		Create{ID: "s", Config: sampleChangingSubscription().Config},
+		Fetch{Number: 9, Worker: "w", Acks: []LeaseAck{{Lease: Lease{"a", 11}, Error: "e", RetryAfter: RetryAfterMax}}},
+	} {
+		b := AppendCommand(nil, c)
+		got, err := DecodeCommand(b)
+		if err != nil || !reflect.DeepEqual(got, c) || stream.RequiredFeatureLevel(Wrap(c)) != 14 {
+			t.Fatalf("%+v: got %+v, %v", c, got, err)
+		}
+		lines = append(lines, fmt.Sprintf("%q", b))
+	}
+	waiting := Link{Work: Work{Attempts: 1, Hold: Waiting, At: epoch + 5, IsExcused: true, WaitsSince: epoch}}
+	if got, err := DecodeLink(AppendLink(nil, waiting)); err != nil || got != waiting {
+		t.Fatalf("got %+v, %v", got, err)
+	}
+	golden(t, "level14.golden", append(lines, fmt.Sprintf("%q", AppendLink(nil, waiting)),
+		fmt.Sprintf("%q", AppendSubscription(nil, sampleChangingSubscription())), patterns.hash()))
+}
+
+// sampleChangingSubscription adds the fields of stream.TimersFeatureLevel.
+func sampleChangingSubscription() *Subscription {
+	s := samplePausedSubscription()
+	s.Config.MorePatterns, s.Config.Exclude, s.FormerPatterns = []string{"b/*"}, []string{"a/b"}, []string{"00ff"}
+	s.Changing, s.Queue.Folder, s.Queue.Skips = &PatternChange{Patterns{Include: []string{"a/*"}}, 12, "a/c"}, "a/", true
+	s.Group.WaitingLinks, s.Group.TimeRepair, s.Group.RetimeFrom = 1, stream.RewindStep{From: 3, To: 2}, Timer{4, LinkTimer, "a/d"}
+	return s
+}
+
 // The sample, and so the golden file, must contain every field.
 func TestEveryFieldIsEncoded(t *testing.T) {
-	v := reflect.ValueOf(*samplePausedSubscription())
+	v := reflect.ValueOf(*sampleChangingSubscription())
 	for i := range v.NumField() {
 		if v.Field(i).IsZero() {
 			t.Errorf("the sample does not set %s", v.Type().Field(i).Name)

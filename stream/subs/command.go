@@ -154,7 +154,7 @@ type ExpireLease struct {
 }
 
 // Continue processes a limited number of streams of a subscription that is being created or
-// deleted, or whose queue is Filling or Rewinding.
+// deleted, whose patterns have changed, or whose queue is Filling or Rewinding.
 //
 // Bound: one subscription, and streamsPerCommand streams, each with its state and up to
 // ImmediateUpdatesMax+2 links. A rewind to a time adds a binary search in each stream.
@@ -197,6 +197,7 @@ const (
 	kindRunTimers
 	kindSetPaused
 	kindSetLease
+	kindSetPatterns
 )
 
 func (Create) kind() commandKind              { return kindCreate }
@@ -222,6 +223,7 @@ func (Fetch) kind() commandKind               { return kindFetch }
 func (RunTimers) kind() commandKind           { return kindRunTimers }
 func (SetPaused) kind() commandKind           { return kindSetPaused }
 func (SetLease) kind() commandKind            { return kindSetLease }
+func (SetPatterns) kind() commandKind         { return kindSetPatterns }
 
 // Outcome is the result of a command that was executed.
 type Outcome struct {

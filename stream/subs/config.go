@@ -74,18 +74,38 @@ type Config struct {
 	Description string        `json:",omitempty"`
 	WakeOn      WakeOn        `json:",omitempty"`
 	MinInterval time.Duration `json:",omitempty"` // between the starts of two wakes
+
+	MorePatterns []string `json:",omitempty"` // after Pattern
+	Exclude      []string `json:",omitempty"`
 }
+
+// Patterns returns all patterns and exclusions.
+func (c *Config) Patterns() Patterns {
+	if c.Pattern == "" {
+		return Patterns{c.MorePatterns, c.Exclude}
+	}
+	return Patterns{append([]string{c.Pattern}, c.MorePatterns...), c.Exclude}
+}
+
+// SetPatterns replaces them with normalised ones.
+func (c *Config) SetPatterns(p Patterns) {
+	c.Pattern, c.MorePatterns, c.Exclude = "", nil, p.Exclude
+	if len(p.Include) > 0 {
+		c.Pattern, c.MorePatterns = p.Include[0], append(c.MorePatterns, p.Include[1:]...)
+	}
+}
+
+// HasPatternList reports whether Pattern alone does not describe the patterns.
+func (c *Config) HasPatternList() bool { return len(c.MorePatterns)+len(c.Exclude) > 0 }
 
 // Normalise validates c and converts it to its canonical form, so that equal configurations have
 // equal hashes. It sets defaults and clears the fields of the other kind.
 func (c *Config) Normalise() *Rejection {
-	if c.Pattern != "" {
-		p, rej := ParsePattern(c.Pattern)
-		if rej != nil {
-			return rej
-		}
-		c.Pattern = p.String()
+	patterns, rej := c.Patterns().Normalised()
+	if rej != nil {
+		return rej
 	}
+	c.SetPatterns(patterns)
 	slices.Sort(c.Streams)
 	c.Streams = slices.Compact(c.Streams)
 	if c.LeaseTTL == 0 {

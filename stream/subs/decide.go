@@ -50,8 +50,10 @@ type View interface {
 
 	// Worker returns a worker of a subscription, or nil.
 	Worker(number uint64, name string) *Worker
-	// Timers returns up to limit timers of a subscription from a time on, in order.
-	Timers(number uint64, from stream.Time, limit int) []Timer
+	// Timers returns up to limit timers of a subscription from a place in the index on, in order.
+	Timers(number uint64, from Timer, limit int) []Timer
+	// LastTimeRepair returns the last step back of the time of the log; see stream.Rewind.
+	LastTimeRepair() stream.RewindStep
 
 	// Stream returns the state of a stream, or nil if it does not exist.
 	Stream(stream.Name) *stream.State
@@ -160,6 +162,8 @@ func Decide(v View, now stream.Time, cmd Command, c *Change) Result {
 		out, rej = d.setPaused(cmd)
 	case SetLease:
 		out, rej = d.setLease(cmd)
+	case SetPatterns:
+		out, rej = d.setPatterns(cmd)
 	case Fetch:
 		out, rej = d.fetch(cmd)
 	case RunTimers:
@@ -214,6 +218,7 @@ func (d *decision) edit(number uint64) *Subscription {
 	}
 	next := *s
 	next.limitTimes(d.now)
+	d.noteTimeRepair(&next.Group)
 	d.beginQueue(&next)
 	if d.edited == nil {
 		d.edited = map[uint64]*Subscription{}

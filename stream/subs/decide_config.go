@@ -110,9 +110,8 @@ func (d *decision) removeStream(c RemoveStream) (Outcome, *Rejection) {
 	if !had || !l.Explicit {
 		return Outcome{Number: s.Number}, nil
 	}
-	p, hasPattern := s.Pattern()
 	state := d.view.Stream(c.Stream)
-	if hasPattern && p.Match(c.Stream) && !d.isHiddenFromPatterns(c.Stream) && state != nil && state.Exists(d.now) {
+	if s.Config.Patterns().Matcher().Match(c.Stream) && !d.isHiddenFromPatterns(c.Stream) && state != nil && state.Exists(d.now) {
 		l.Explicit = false
 		d.setLink(s, c.Stream, l)
 	} else {
@@ -151,6 +150,8 @@ func (d *decision) continueSubscription(c Continue) Outcome {
 		return d.removeLinks(s)
 	case s.Linking:
 		return d.linkExisting(d.edit(c.Number))
+	case s.Changing != nil:
+		return d.unlinkFormerMatches(d.edit(c.Number))
 	case s.Queue.IsWalking():
 		return d.walkLinks(d.edit(c.Number))
 	}
@@ -168,26 +169,4 @@ func (d *decision) removeLinks(s *Subscription) Outcome {
 	}
 	d.change.Removed = append(d.change.Removed, s.Number)
 	return Outcome{Number: s.Number}
-}
-
-// linkExisting links the subscription to the next existing streams that match its pattern.
-func (d *decision) linkExisting(s *Subscription) Outcome {
-	p, _ := s.Pattern()
-	names := d.view.StreamsAfter(p.Prefix(), s.LinkedUpTo, streamsPerCommand)
-	for _, name := range names {
-		s.LinkedUpTo = name
-		if !p.Match(name) || d.isHiddenFromPatterns(name) {
-			continue
-		}
-		if _, had := d.link(s.Number, name); had {
-			continue
-		}
-		if state := d.view.Stream(name); state != nil && state.Exists(d.now) {
-			d.addLink(s, name, false, s.FromStart)
-		}
-	}
-	if len(names) < streamsPerCommand {
-		s.Linking, s.LinkedUpTo, s.FromStart = false, "", false
-	}
-	return Outcome{Number: s.Number, More: s.hasSteps()}
 }

@@ -32,7 +32,7 @@ type LeaseAck struct {
 	Done  uint64        `json:",omitempty"`
 	Error string        `json:",omitempty"` // of the next message
 	Keep  bool          `json:",omitempty"` // the lease continues; never with Error
-	// RetryAfter replaces the backoff after an Error, which then does not count against the worker.
+	// RetryAfter turns an Error into a wait. Below stream.TimersFeatureLevel, it only replaces the backoff, and spares the worker.
 	RetryAfter time.Duration `json:",omitempty"`
 }
 
@@ -124,6 +124,10 @@ func (d *decision) leaseStreams(s *Subscription, w *Worker, limit int, out *Outc
 	limit, w.Leases = min(limit, leases), slices.Clip(w.Leases)
 	var bytes uint64
 	var passed []stream.Name
+	var patterns Matcher
+	if s.Changing != nil {
+		patterns = s.Config.Patterns().Matcher()
+	}
 	for _, e := range d.headOfQueue(s, limit+min(s.Group.ReadySuspects, StreamsMax)) {
 		l, _ := d.link(s.Number, e.Name)
 		if l.QueueRank() != e.Rank { // This decision has moved it.
@@ -134,6 +138,9 @@ func (d *decision) leaseStreams(s *Subscription, w *Worker, limit int, out *Outc
 			break
 		}
 		s.Queue.Head = max(s.Queue.Head, e.Rank)
+		if s.Changing != nil && d.unlinkUnlessMatched(s, e.Name, patterns) { // The worker needs no rights for former patterns.
+			continue
+		}
 		if l.isSuspect() && w.HasSuspect {
 			passed = append(passed, e.Name)
 			continue

@@ -10,6 +10,7 @@ type Rewind struct {
 	ID     ID
 	Stream stream.Name
 	To     *stream.Offset `json:",omitempty"` // nil for the first offset that can be read
+	Done   uint64         `json:",omitempty"` // messages after To that are not delivered again
 }
 
 // RewindAll is a Rewind of all cursors to the start. Continue moves them. No wake begins until it has
@@ -19,6 +20,10 @@ type Rewind struct {
 type RewindAll struct {
 	ID ID
 	To stream.Time `json:",omitempty"` // unless 0, only the appends from this time on are delivered again
+
+	Folder string `json:",omitempty"` // limits it to the names with this prefix
+	// Skips moves the cursors forward instead: to To, or else past all data that precedes the command.
+	Skips bool `json:",omitempty"`
 }
 
 // Skip moves a cursor forward without a worker. It ends the wake in flight, whose worker would go on
@@ -36,12 +41,31 @@ func (d *decision) rewindAll(c RewindAll) (Outcome, *Rejection) {
 	if rej != nil {
 		return Outcome{}, rej
 	}
-	s.endWake()
-	if s.Queue.State == Rewinding { // The new walk also completes the earlier one.
-		c.To = min(c.To, s.Queue.RewindTo)
+	q := &s.Queue
+	switch {
+	case q.State == Filling && c.Folder != "", q.State == Rewinding && (q.Folder != c.Folder || q.Skips || c.Skips):
+		return Outcome{}, &Rejection{Code: InvalidOffset, Detail: "other cursors of the subscription are being moved; try again later"}
+	case q.State == Rewinding: // The new walk also completes the earlier one.
+		c.To = min(c.To, q.RewindTo)
+	case c.Skips && (c.To == 0 || c.To > d.now):
+		c.To = d.now + 1
 	}
-	s.Queue.State, s.Queue.WalkedUpTo, s.Queue.RewindTo = Rewinding, "", c.To
+	s.endWake()
+	q.State, q.WalkedUpTo, q.RewindTo, q.Folder, q.Skips = Rewinding, "", c.To, c.Folder, c.Skips
 	return Outcome{Number: s.Number, More: true}, nil
+}
+
+// skipped returns a link after a RewindAll with Skips.
+func (d *decision) skipped(s *Subscription, l Link, state *stream.State, to stream.Time) Link {
+	pos := d.view.FirstAppendAt(state, to)
+	skipsClose := pos == state.End && state.Closed && l.WakeOn != OnAppend && l.AckedClose != state.Incarnation
+	if skipsClose {
+		l.AckedClose = state.Incarnation
+	}
+	if skipsClose || pos > l.position(state) {
+		return d.moveCursor(s, l, state.OffsetAt(pos), 0)
+	}
+	return l
 }
 
 // rewound returns a link after a RewindAll.
@@ -121,26 +145,26 @@ func (d *decision) rewind(c Rewind) (Outcome, *Rejection) {
 	case c.To == nil:
 		l.Acked = state.EarliestOffset()
 	default:
-		reason, l.Acked = d.rewindError(l, state, *c.To), *c.To
+		reason, l.Acked = d.rewindError(l, state, *c.To, c.Done), *c.To
 	}
 	if reason != "" {
 		return Outcome{}, CursorNotMoved(c.Stream, reason)
 	}
 	l.AckedClose = 0
-	d.setLink(s, c.Stream, d.moveCursor(s, l, l.Acked, 0))
+	d.setLink(s, c.Stream, d.moveCursor(s, l, l.Acked, c.Done))
 	s.interruptWake()
 	return Outcome{Number: s.Number, Generation: s.Generation, Pending: s.Pending > 0}, nil
 }
 
 // rewindError returns the reason why a cursor cannot move back to an offset, or "".
-func (d *decision) rewindError(l Link, state *stream.State, to stream.Offset) string {
+func (d *decision) rewindError(l Link, state *stream.State, to stream.Offset, done uint64) string {
 	const unknown = "this stream did not return the offset"
 	pos, at := state.Locate(to)
 	cursor, known := state.Locate(l.Acked)
 	switch {
 	case at != stream.InStream:
 		return unknown
-	case pos > 0 && (known != stream.InStream || pos > cursor):
+	case pos > 0 && (known != stream.InStream || pos > cursor), pos == cursor && done > l.Done:
 		return "the offset is after the cursor; only a worker moves a cursor forward"
 	case (Link{Acked: to}).resume(state) != to:
 		return "the data at the offset was removed; use -1 for all remaining data"

@@ -97,7 +97,11 @@ func (d *decision) updateLinks(u StreamUpdate, before, after Feed) Feed {
 	for _, l := range links {
 		remove := ended && !l.Link.Explicit
 		wasPending := l.Link.isPending(before.counted(l.Number, u.Before), u.Before)
-		isPending := !remove && l.Link.isPending(ends, u.After)
+		next := l.Link
+		if ended { // A wait ends with its stream.
+			next.Work = Work{}
+		}
+		isPending := !remove && next.isPending(ends, u.After)
 		d.recount(u.Name, l, wasPending, isPending)
 		if ended && wasPending && isPending && l.Link.Rank != 0 { // A worker must learn of the new stream.
 			if s := d.edit(l.Number); s != nil {

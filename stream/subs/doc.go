@@ -21,6 +21,7 @@
 //
 //	queued --Fetch--> leased --acknowledged--> queued, or no longer pending
 //	                  leased --failed, expired--> backing off --timer--> queued
+//	                  leased --chosen delay--> waiting, and not pending --timer--> queued
 //	                  leased --Skip, Rewind--> revoked --acknowledged, timer--> queued
 //
 // [Decide] executes a command about subscriptions. [DecideStreamUpdate] updates the subscriptions

@@ -129,7 +129,7 @@ func (d *decision) updateSubscriptions(c UpdateSubscriptions) Outcome {
 // stream.
 func (d *decision) linkMatch(number uint64, name stream.Name, begin uint64, to Ends) {
 	s, state := d.edit(number), d.view.Stream(name)
-	if s == nil || s.Linking && state.Incarnation < s.Number {
+	if s == nil || s.Linking && s.Changing == nil && s.isNewMatch(name, state) {
 		return
 	}
 	d.linkByPattern(s, name, state, begin, to)
@@ -138,7 +138,7 @@ func (d *decision) linkMatch(number uint64, name stream.Name, begin uint64, to E
 // linkByPattern adds the link to a stream that has changed from position begin on.
 func (d *decision) linkByPattern(s *Subscription, name stream.Name, state *stream.State, begin uint64, to Ends) {
 	l := Link{WakeOn: s.Config.WakeOn, Acked: state.OffsetAt(begin)}
-	if s.FromStart && state.Incarnation < s.Number { // No Continue has reached the stream yet.
+	if s.FromStart && s.isNewMatch(name, state) { // No Continue has reached the stream yet.
 		l.Acked = state.EarliestOffset()
 	}
 	if to.Closed {

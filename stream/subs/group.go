@@ -26,11 +26,15 @@ type Group struct {
 	Held         int    `json:",omitempty"` // links with a Hold
 	HeldPending  int    `json:",omitempty"` // those of Held that count as pending
 	Leased       int    `json:",omitempty"` // those of Held on which a handler can run
+	WaitingLinks int    `json:",omitempty"` // those of Held that are Waiting
 	FailingLinks int    `json:",omitempty"`
 	Revocations  uint64 `json:",omitempty"` // tells waiting workers to check their leases
 
 	StuckLinks    int `json:",omitempty"` // those of FailingLinks with stuckFaults
 	ReadySuspects int `json:",omitempty"` // suspects in the Queue
+
+	TimeRepair stream.RewindStep `json:",omitzero"` // the last one that noteTimeRepair has seen
+	RetimeFrom Timer             `json:",omitzero"` // where retime continues
 }
 
 // Worker is a process that uses Fetch. A stored Worker is never changed, only replaced.
@@ -117,7 +121,7 @@ func (s *Subscription) OfferTo(w *Worker, c *Fetch, now stream.Time) Offer {
 	others.countWorker(w, -1)
 	leases, nameBytes := w.room()
 	switch {
-	case !s.mayLease(), c.Stop, leases == 0, nameBytes <= 0, s.hasOnlySuspectsFor(w),
+	case !s.hasReadyStream(), s.IsPaused(), c.Stop, leases == 0, nameBytes <= 0, s.hasOnlySuspectsFor(w),
 		others.Exclusive > 0, c.IsExclusive && others.Busy > 0,
 		s.Config.Kind == Webhook && !s.isInWake(c.Generation):
 		return NoStreams
@@ -129,10 +133,9 @@ func (s *Subscription) OfferTo(w *Worker, c *Fetch, now stream.Time) Offer {
 	return Leftover
 }
 
-// mayLease reports whether a stream is ready, and nothing keeps all workers from it.
-func (s *Subscription) mayLease() bool {
-	return s.ReadyLinks() > 0 && s.Queue.State == Ready && s.Phase != Claimed && !s.IsPaused() &&
-		(s.Config.MinInterval == 0 || s.WakeID != "")
+// hasReadyStream reports whether a stream is ready, and at most a pause keeps all workers from it.
+func (s *Subscription) hasReadyStream() bool {
+	return s.ReadyLinks() > 0 && s.Queue.State == Ready && s.Phase != Claimed && (s.Config.MinInterval == 0 || s.WakeID != "")
 }
 
 func (s *Subscription) hasOnlySuspectsFor(w *Worker) bool {
@@ -159,8 +162,9 @@ func (g *Group) countLink(l Link, n int) {
 	addIf(&g.Held, n, l.Hold != NotHeld)
 	addIf(&g.HeldPending, n, l.Hold != NotHeld && l.Rank != 0)
 	addIf(&g.Leased, n, l.Hold == Leased || l.Hold == Revoked)
-	addIf(&g.FailingLinks, n, l.Attempts > 0)
-	addIf(&g.StuckLinks, n, l.Errors+l.Crashes >= stuckFaults)
+	addIf(&g.WaitingLinks, n, l.Hold == Waiting)
+	addIf(&g.FailingLinks, n, l.IsFailing())
+	addIf(&g.StuckLinks, n, !l.IsExcused && l.Errors+l.Crashes >= stuckFaults)
 	addIf(&g.ReadySuspects, n, l.isSuspect() && l.QueueRank() != 0)
 }
 

@@ -11,8 +11,9 @@ import (
 // Index finds the subscriptions whose pattern matches a name. It is a trie of pattern segments, so
 // the cost of a search does not depend on the number of patterns that do not match.
 type Index struct {
-	root  trieNode
-	count int
+	root       trieNode
+	count      int
+	exclusions map[uint64][]Pattern // by subscription
 }
 
 // trieNode is the node that is reached by a sequence of segments.
@@ -27,13 +28,35 @@ type trieNode struct {
 // Len returns the number of patterns.
 func (x *Index) Len() int { return x.count }
 
-// Add adds the pattern of a subscription. The number must be greater than all earlier ones.
+// AddAll adds the patterns and exclusions of a subscription.
+func (x *Index) AddAll(m Matcher, number uint64) {
+	for _, p := range m.Include {
+		x.Add(p, number)
+	}
+	if len(m.Exclude) > 0 {
+		if x.exclusions == nil {
+			x.exclusions = map[uint64][]Pattern{}
+		}
+		x.exclusions[number] = m.Exclude
+	}
+}
+
+// RemoveAll undoes AddAll.
+func (x *Index) RemoveAll(m Matcher, number uint64) {
+	for _, p := range m.Include {
+		x.Remove(p, number)
+	}
+	delete(x.exclusions, number)
+}
+
+// Add adds one pattern of a subscription.
 func (x *Index) Add(p Pattern, number uint64) {
 	at := &x.root
 	for _, g := range p.Segments() {
 		at = at.child(g)
 	}
-	at.numbers = append(at.numbers, number)
+	i, _ := slices.BinarySearch(at.numbers, number)
+	at.numbers = slices.Insert(at.numbers, i, number)
 	x.count++
 }
 
@@ -137,10 +160,18 @@ func (x *Index) Match(name stream.Name, above uint64, limit int) []uint64 {
 	var found []uint64
 	for _, at := range now {
 		first := sort.Search(len(at.numbers), func(i int) bool { return at.numbers[i] > above })
-		numbers := at.numbers[first:]
-		found = append(found, numbers[:min(limit, len(numbers))]...)
+		before := len(found)
+		for _, number := range at.numbers[first:] {
+			if len(found)-before == limit {
+				break
+			}
+			if !matchesAny(x.exclusions[number], name) {
+				found = append(found, number)
+			}
+		}
 	}
 	slices.Sort(found)
+	found = slices.Compact(found)
 	return found[:min(limit, len(found))]
 }
 

@@ -23,7 +23,7 @@ type Link struct {
 // isPending reports whether the stream has data between the cursor and its end, or a close that is
 // not processed, as far as WakeOn selects them. s is nil if the stream does not exist.
 func (l Link) isPending(e Ends, s *stream.State) bool {
-	if s == nil || s.SoftDeleted {
+	if s == nil || s.SoftDeleted || l.Hold == Waiting {
 		return false
 	}
 	if closed := l.WakeOn != OnAppend && e.Closed && l.AckedClose != s.Incarnation; closed || l.WakeOn == OnClose {

@@ -45,7 +45,7 @@ func (d *decision) forgetRemovedFailures(u *StreamUpdate) {
 		if l.Attempts == 0 || !l.isOvertaken(u.After) {
 			continue
 		}
-		if l.Hold == BackingOff {
+		if l.isDelayed() {
 			l = l.released()
 		}
 		l.forgetFailure()

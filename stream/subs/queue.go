@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"strings"
 
 	"mainstem/stream"
 )
@@ -15,6 +16,8 @@ type Queue struct {
 	State      QueueState
 	WalkedUpTo stream.Name `json:",omitempty"` // the last link that Filling or Rewinding has visited
 	RewindTo   stream.Time `json:",omitempty"` // RewindAll.To while Rewinding
+	Folder     string      `json:",omitempty"` // RewindAll.Folder
+	Skips      bool        `json:",omitempty"` // RewindAll.Skips
 
 	// No link has a rank up to Head. Reads begin after it, and so do not pass the removed entries.
 	Head   uint64 `json:",omitempty"`
@@ -28,7 +31,7 @@ type QueueState uint8
 const (
 	NoQueue   QueueState = iota // no command at stream.QueueFeatureLevel has used the subscription
 	Filling                     // Continue adds the links that were pending before the queue existed
-	Rewinding                   // Continue moves all cursors back; no wake or lease begins
+	Rewinding                   // Continue executes a RewindAll; no wake or lease begins
 	Ready
 )
 
@@ -134,12 +137,22 @@ func (d *decision) advanceHead(s *Subscription) {
 // walkLinks visits the next links of a subscription that is Filling or Rewinding.
 func (d *decision) walkLinks(s *Subscription) Outcome {
 	q := &s.Queue
-	names := d.view.LinkedStreams(s.Number, q.WalkedUpTo, streamsPerCommand)
+	names := d.view.LinkedStreams(s.Number, max(q.WalkedUpTo, stream.Name(q.Folder)), streamsPerCommand)
+	if q.Folder != "" && q.WalkedUpTo == "" { // A name can end with a slash.
+		if _, isLinked := d.link(s.Number, stream.Name(q.Folder)); isLinked {
+			names = slices.Insert(names, 0, stream.Name(q.Folder))
+		}
+	}
+	names = slices.DeleteFunc(names, func(name stream.Name) bool { return !strings.HasPrefix(string(name), q.Folder) })
 	for _, name := range names {
 		q.WalkedUpTo = name
 		before, _ := d.link(s.Number, name)
 		l := before
-		if state := d.view.Stream(name); q.State == Rewinding && state != nil && !state.SoftDeleted {
+		switch state := d.view.Stream(name); {
+		case q.State != Rewinding || state == nil || state.SoftDeleted:
+		case q.Skips:
+			l = d.skipped(s, l, state, q.RewindTo)
+		default:
 			l = d.rewound(s, l, state, q.RewindTo)
 		}
 		if l != before || l.Rank == 0 && d.isPending(s.Number, name, l) {
@@ -147,7 +160,7 @@ func (d *decision) walkLinks(s *Subscription) Outcome {
 		}
 	}
 	if len(names) < streamsPerCommand {
-		q.State, q.WalkedUpTo, q.RewindTo = Ready, "", 0
+		q.State, q.WalkedUpTo, q.RewindTo, q.Folder, q.Skips = Ready, "", 0, "", false
 	}
 	return Outcome{Number: s.Number, More: q.IsWalking()}
 }

@@ -12,11 +12,11 @@ const (
 	linkFixedBytes         = 32
 )
 
-// UsedBytes returns the size of a subscription without its links; see stream.Usage. Only SetWebhook changes it.
+// UsedBytes returns the size of a subscription without its links; see stream.Usage. Only SetWebhook and SetPatterns change it.
 func (s *Subscription) UsedBytes() uint64 {
 	c := &s.Config
 	return uint64(subscriptionFixedBytes + len(s.ID) + len(s.BaseURL) + len(s.Owner) +
-		len(c.Pattern) + len(c.URL) + len(s.FirstURL) + len(c.WakeStream) + len(c.Description))
+		c.Patterns().bytes() + len(c.URL) + len(s.FirstURL) + len(c.WakeStream) + len(c.Description))
 }
 
 // LinkBytes returns the size of the links to streams; see stream.Usage. A link stores the name twice.
@@ -35,9 +35,9 @@ func (d *decision) checkQuota(c Create) *Rejection {
 			Detail: fmt.Sprintf("this client has %d subscriptions, the maximum of "+
 				"limits.max_client_subscriptions; delete one first", q.PerClient)}
 	}
-	if c.Config.Pattern != "" && q.PerStream > 0 {
-		if p, rej := ParsePattern(c.Config.Pattern); rej != nil || d.view.PatternCount(p) >= q.PerStream {
-			return tooManySubscriptions(c.Config.Pattern)
+	for _, pattern := range c.Config.Patterns().Include {
+		if d.isPatternFull(pattern, q) {
+			return tooManySubscriptions(pattern)
 		}
 	}
 	for _, name := range c.Config.Streams {
@@ -51,6 +51,11 @@ func (d *decision) checkQuota(c Create) *Rejection {
 // isFull reports whether a stream has as many subscriptions as the quota permits.
 func (d *decision) isFull(name stream.Name, q Quota) bool {
 	return q.PerStream > 0 && d.view.LinkCount(name) >= q.PerStream
+}
+
+func (d *decision) isPatternFull(pattern string, q Quota) bool {
+	p, rej := ParsePattern(pattern)
+	return q.PerStream > 0 && (rej != nil || d.view.PatternCount(p) >= q.PerStream)
 }
 
 func tooManySubscriptions(streamOrPattern string) *Rejection {

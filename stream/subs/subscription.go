@@ -59,29 +59,29 @@ type Subscription struct {
 	LinkedUpTo stream.Name `json:",omitempty"` // the last stream that was checked for this
 	FromStart  bool        `json:",omitempty"` // while Linking: the existing streams are linked at their start
 	Deleted    bool        `json:",omitempty"` // the links are still being removed
-}
 
-// Pattern returns the pattern. ok is false if the subscription has none.
-func (s *Subscription) Pattern() (p Pattern, ok bool) {
-	if s.Config.Pattern == "" {
-		return Pattern{}, false
-	}
-	p, rej := ParsePattern(s.Config.Pattern)
-	return p, rej == nil
+	Changing       *PatternChange `json:",omitempty"` // never changed, only replaced
+	FormerPatterns []string       `json:",omitempty"` // their hashes, latest first
 }
 
 // hasConfig reports whether c is the configuration of the subscription. The hash cannot follow a new
 // URL, because it also covers the streams of the creation. Once an operator has changed the lease period, any period matches:
-// workers repeat theirs at each start.
+// workers repeat theirs at each start. After a change of the patterns, old and new workers must both start, and neither can
+// compare the rest with the subscription itself, so only what they get must match.
 func (s *Subscription) hasConfig(c Config) bool {
 	isSameURL := c.URL == s.Config.URL
+	if len(s.FormerPatterns) > 0 {
+		return isSameURL && c.WakeOn == s.Config.WakeOn && s.HasHadPatterns(c.Patterns())
+	}
 	c.URL = cmp.Or(s.FirstURL, c.URL)
 	c.LeaseTTL = cmp.Or(s.LeaseChange.FirstTTL, c.LeaseTTL)
 	return isSameURL && c.Hash() == s.Hash
 }
 
 // hasSteps reports whether the subscription needs a Continue.
-func (s *Subscription) hasSteps() bool { return s.Deleted || s.Linking || s.Queue.IsWalking() }
+func (s *Subscription) hasSteps() bool {
+	return s.Deleted || s.Linking || s.Changing != nil || s.Queue.IsWalking()
+}
 
 // Status returns the status of §6.3.
 func (s *Subscription) Status() string {
@@ -170,9 +170,6 @@ func (s *Subscription) limitTimes(now stream.Time) {
 	s.PendingSince, s.Rounds.Since, s.Rounds.NextSince = min(s.PendingSince, now), min(s.Rounds.Since, now), min(s.Rounds.NextSince, now)
 	if s.NextAttempt > now.Add(Backoff(math.MaxUint32, JitterMax)) {
 		s.NextAttempt = now
-	}
-	if s.Group.Due >= now.Add(timerHorizon) {
-		s.Group.Due = now
 	}
 }
 

@@ -69,7 +69,8 @@ func (w *testView) LinksOf(name stream.Name, above uint64, limit int) (links []S
 
 // The tests of package fsm cover consumer groups.
 func (w *testView) Worker(uint64, string) *Worker                   { return nil }
-func (w *testView) Timers(uint64, stream.Time, int) []Timer         { return nil }
+func (w *testView) Timers(uint64, Timer, int) []Timer               { return nil }
+func (w *testView) LastTimeRepair() stream.RewindStep               { return stream.RewindStep{} }
 func (w *testView) BranchedAt() uint64                              { return 0 }
 func (w *testView) FirstAppendAt(*stream.State, stream.Time) uint64 { return 0 }
 
@@ -132,8 +133,8 @@ func (w *testView) StreamsAfter(prefix string, after stream.Name, limit int) (na
 
 func (w *testView) MatchingSubscriptions(name stream.Name, above uint64, limit int) (numbers []uint64) {
 	for _, number := range slices.Sorted(maps.Keys(w.subs)) {
-		p, ok := w.subs[number].Pattern()
-		if ok && number > above && len(numbers) < limit && !w.subs[number].Deleted && p.Match(name) {
+		p := w.subs[number].Config.Patterns().Matcher()
+		if number > above && len(numbers) < limit && !w.subs[number].Deleted && p.Match(name) {
 			numbers = append(numbers, number)
 		}
 	}

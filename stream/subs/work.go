@@ -9,7 +9,7 @@ import (
 // Work is the part of a Link that Fetch maintains. It belongs to the cursor, so everything else that moves the cursor resets it.
 type Work struct {
 	Done     uint64 // finished messages of the append after the cursor
-	Attempts uint64 // failed attempts of the next message
+	Attempts uint64 // unsuccessful attempts of the next message
 	Singles  uint64 // so many messages are leased one at a time; see expireLink
 	Hold     Hold
 	// Lease is the fencing token. It outlasts an expiry, so that a late acknowledgement counts until the next lease.
@@ -18,6 +18,9 @@ type Work struct {
 
 	SawClose bool // the lease has reported the close of the stream
 	Trimmed  bool // messages were removed, and no worker has acknowledged this yet
+
+	IsExcused  bool        // the last attempt has ended with a wait, or with what was probably an ordinary kill
+	WaitsSince stream.Time // while Waiting
 
 	Faults
 }
@@ -39,6 +42,7 @@ const (
 	Leased          // a worker has the stream
 	Revoked         // the cursor was moved, and the worker gets time to cancel its handler
 	BackingOff      // the next message has failed
+	Waiting         // the handler has asked for the next message at a later time; the link is not pending until then
 )
 
 const (
@@ -46,8 +50,10 @@ const (
 	ErrorBytesMax = 256
 	// RetryAfterMin keeps a chosen retry delay from causing a busy loop.
 	RetryAfterMin = 100 * time.Millisecond
-	// RetryAfterMax must stay below timerHorizon.
-	RetryAfterMax = 10 * time.Minute
+	// RetryAfterMax limits a wait.
+	RetryAfterMax = 30 * 24 * time.Hour
+	// Level13RetryAfterMax replaces it below stream.TimersFeatureLevel, and must stay below timerHorizon.
+	Level13RetryAfterMax = 10 * time.Minute
 	// stuckFaults is the number of errors and crashes from which a failure is unlikely to be transient.
 	stuckFaults = 5
 )
@@ -68,8 +74,14 @@ func (w Work) TimerAt() stream.Time {
 	return w.At
 }
 
+// IsFailing reports whether the next message has failed.
+func (w Work) IsFailing() bool { return w.Attempts > 0 && !w.IsExcused }
+
+// isDelayed reports whether only a timer keeps the link out of the queue.
+func (w Work) isDelayed() bool { return w.Hold == BackingOff || w.Hold == Waiting }
+
 // clearAttempts is called when another message becomes the next one.
-func (w *Work) clearAttempts() { w.Attempts, w.Errors, w.Crashes = 0, 0, 0 }
+func (w *Work) clearAttempts() { w.Attempts, w.Errors, w.Crashes, w.IsExcused = 0, 0, 0, false }
 
 // forgetFailure is called when the failed message is gone. The cursor stays until the next lease, which reports the gap.
 func (w *Work) forgetFailure() {
@@ -82,7 +94,7 @@ func (l Link) isOvertaken(s *stream.State) bool { return s.IsTrimmed() && l.posi
 
 // released returns the link without its hold. If it is pending, it goes to the end of the queue.
 func (l Link) released() Link {
-	l.Hold, l.At, l.Rank, l.SawClose, l.TurnEnd = NotHeld, 0, 0, false, 0
+	l.Hold, l.At, l.Rank, l.SawClose, l.TurnEnd, l.WaitsSince = NotHeld, 0, 0, false, 0, 0
 	return l
 }
 
@@ -98,7 +110,7 @@ func (d *decision) moveCursor(s *Subscription, l Link, to stream.Offset, done ui
 	switch l.Hold {
 	case Leased, Revoked:
 		work.Hold, work.Lease, work.At = Revoked, l.Lease, d.now.Add(s.Config.LeaseTTL)
-	case BackingOff:
+	case BackingOff, Waiting:
 		l = l.released()
 	}
 	l.Acked, l.Work = to, work
@@ -114,6 +126,7 @@ func (d *decision) failLink(s *Subscription, name stream.Name, l Link, pause tim
 		return
 	}
 	l.Attempts++
+	l.IsExcused = d.hasWaits() && pause == 0 && l.Errors == 0
 	if !d.isLevel12() && l.isOvertaken(d.view.Stream(name)) {
 		l.forgetFailure()
 	} else if pause > 0 {
@@ -127,10 +140,13 @@ func (d *decision) failLink(s *Subscription, name stream.Name, l Link, pause tim
 	d.change.Links[len(d.change.Links)-1].Error = text
 }
 
-// retryLink ends a lease whose handler has failed.
+// retryLink ends a lease whose handler has failed, or has chosen a delay.
 func (d *decision) retryLink(s *Subscription, l Link, a LeaseAck) {
 	pause := a.RetryAfter
 	switch {
+	case pause > 0 && d.hasWaits():
+		d.beginWait(s, a.Stream, l, pause)
+		return
 	case d.isLevel12():
 		pause = l.level12Backoff(a.Token)
 	case pause == 0:
@@ -139,4 +155,17 @@ func (d *decision) retryLink(s *Subscription, l Link, a LeaseAck) {
 	}
 	l.Lease = 0
 	d.failLink(s, a.Stream, l, pause, a.Error)
+}
+
+func (d *decision) hasWaits() bool { return d.view.FeatureLevel() >= stream.TimersFeatureLevel }
+
+// beginWait ends a lease, and holds the link for a time unless its next message is gone.
+func (d *decision) beginWait(s *Subscription, name stream.Name, l Link, delay time.Duration) {
+	l = l.released()
+	l.Lease = 0
+	if state := d.view.Stream(name); l.isPending(d.view.Feed(name).ends(state), state) && !l.isOvertaken(state) {
+		l.Attempts++
+		l.Hold, l.At, l.WaitsSince, l.IsExcused = Waiting, d.now.Add(delay), d.now, true
+	}
+	d.setLink(s, name, l)
 }

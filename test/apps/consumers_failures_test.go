@@ -146,13 +146,11 @@ func (s scene) crashesAndErrorsCountSeparately() {
 func (s scene) chosenRetryDelay(batchSize int) {
 	s.append("limited", 0, 1)
 	s.start(consumerSettings{Concurrency: 1, RetrySeconds: 1e6, BatchSize: batchSize}, func(e consumerEvent) bool { return e.Message == 0 })
-	s.await(s.T, 1, "error", "/limited")
+	s.await(s.T, 1, "call", "/limited")
 	s.awaitAcknowledged("other", s.append("other", 10))
 	time.Sleep(2 * time.Second) // longer than the normal backoff
 	s.equal("the calls", messagesOf(s.of("call", "")), []int{0, 10})
-	s.awaitGroup("the stored cause", func(g groupStatus) bool {
-		return len(g.Stuck) == 1 && strings.HasSuffix(g.Stuck[0].Error, "bad message")
-	})
+	s.awaitGroup("the timer", func(g groupStatus) bool { return g.Waiting == 1 && len(g.Stuck) == 0 })
 }
 
 func (s scene) batchesNarrowDownToTheBadMessage() {
@@ -209,7 +207,7 @@ func (s scene) wholeBatchAfterAChosenDelay() {
 	end := s.append("s", numbers(0, 8)...)
 	settings := consumerSettings{Shared: true, BatchSize: 8, RetrySeconds: 1}
 	first := s.worker("a", settings, func(consumerEvent) bool { return true })
-	s.await(s.T, 2, "error", "/s")
+	s.await(s.T, 2, "call", "/s")
 	first.stop()
 	s.await(s.T, 1, "end", "")
 	s.worker("b", settings, nil)

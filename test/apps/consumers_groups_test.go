@@ -58,6 +58,7 @@ var groupScenes = map[string]func(scene){
 
 // groupStatus is a part of a subscription's description.
 type groupStatus struct {
+	Waiting int `json:"waiting_streams"`
 	Type    string
 	Workers []struct{ Stopping bool }
 	Stuck   []struct {

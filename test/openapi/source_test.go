@@ -41,6 +41,7 @@ var schemaOfType = map[string]map[string]string{
 	"httpapi/subscriptions": {
 		"subscriptionRequest": "SubscriptionConfig", "subscriptionBody": "Subscription", "wakeOptions": "", "linkBody": "Link",
 		"webhookBody": "Webhook", "signingBody": "WebhookSigning", "listedSubscription": "SubscriptionEntry",
+		"cursorRequest": "Rewind", "patternList": "", "deliveringBody": "",
 		"wakeRequest": "AckRequest", "claimBody": "Claim", "ackBody": "AckResult", "skipBody": "SkipResult",
 		"fetchRequest": "FetchRequest", "leaseAck": "LeaseAck", "fetchBody": "FetchResult", "batch": "LeasedBatch",
 		"groupBody": "", "healthBody": "", "lagBody": "", "workerBody": "Worker", "stuckBody": "StuckStream",
@@ -67,7 +68,7 @@ var schemaOfType = map[string]map[string]string{
 
 // addedFields has the fields that a handler adds to the JSON of a type, and whether each can be omitted.
 var addedFields = map[string]map[string]bool{
-	"ClusterStatus": {"tier": true}, "Access": {"node": true}, "FetchResult": {"streams": false}, "LeasedBatch": {"messages": true},
+	"ClusterStatus": {"tier": true}, "Access": {"node": true}, "FetchResult": {"streams": false}, "LeasedBatch": {"messages": true, "times": true},
 }
 
 var (

@@ -28,20 +28,36 @@ type streamRead struct {
 	start              readStart
 	output, resume     string
 	follow, lines, raw bool
+	long               bool
+	patterns           []string
 }
 
 func (s *streamCommands) readCommand() *cobra.Command {
 	r := &streamRead{streamCommands: s}
 	cmd := &cobra.Command{
-		Use:   "read NAME",
+		Use:   "read [NAME]",
 		Short: "Read a stream",
 		Long: "Print a stream's data: an array of messages for a JSON stream, and raw bytes otherwise. With --resume, " +
-			"continue where the previous run left off." + failedWriterHelp,
+			"continue where the previous run left off.\n\nWith --long, each JSON message is on a line, after its stream, its index and the time " +
+			"of its append. --pattern prints all matching JSON streams in this form, so that grep can find a message. With --json, " +
+			"each such line is an object." + failedWriterHelp,
 		Example: "  mainstem stream read chat --lines\n" +
+			"  mainstem stream read --pattern 'orders/*' --since 2h | grep ada@example.com\n" +
 			"  mainstem stream read big --output data.bin --resume data.offset",
 		SuggestFor: []string{"cat"},
-		Args:       argCount(1, 1),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(r.patterns) == 0 {
+				return argCount(1, 1)(cmd, args)
+			}
+			if len(args) > 0 {
+				return errors.New("use either NAME or --pattern; quote the pattern, so that the shell does not expand it")
+			}
+			return nil
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(r.patterns) > 0 {
+				return r.withStaleReads(r.runPattern)(cmd, args)
+			}
 			if r.follow {
 				return r.withClient(r.run)(cmd, args)
 			}
@@ -51,6 +67,10 @@ func (s *streamCommands) readCommand() *cobra.Command {
 	r.addFlags(cmd, client.Start)
 	cmd.Flags().BoolVar(&r.follow, "follow", false,
 		"wait for new data until the stream is closed; prints each JSON message on a line")
+	cmd.Flags().StringArrayVar(&r.patterns, "pattern", nil, "read all JSON streams that match this `PATTERN`, as with --long; can be repeated")
+	for _, other := range []string{"follow", "resume", "output", "last-lines"} {
+		cmd.MarkFlagsMutuallyExclusive("pattern", other)
+	}
 	return cmd
 }
 
@@ -75,6 +95,7 @@ func (r *streamRead) addFlags(cmd *cobra.Command, from string) {
 	f := cmd.Flags()
 	r.start.addFlags(cmd, from)
 	f.BoolVar(&r.lines, "lines", false, "print each JSON message on a line")
+	f.BoolVarP(&r.long, "long", "l", false, "print each JSON message on a line, with its stream, index and time (Mainstem only)")
 	f.BoolVar(&r.raw, "raw", false, "pass control characters on to a terminal; files and pipes always receive the exact data")
 	f.StringVarP(&r.output, "output", "o", "", "write the data to `FILE` (default: the standard output)")
 	f.StringVar(&r.resume, "resume", "", "save the offset in `FILE`, and resume from it")
@@ -116,7 +137,7 @@ func (r *streamRead) run(ctx context.Context, c *client.Client, args []string) (
 		}
 		r.start.noteEarlier(&chunk, r.note)
 		if err = r.start.omitEarlier(&chunk); err == nil {
-			err = w.write(chunk)
+			err = r.write(ctx, c, name, w, chunk)
 		}
 		if err != nil {
 			break
@@ -145,6 +166,17 @@ func (r *streamRead) run(ctx context.Context, c *client.Client, args []string) (
 		return r.printResult(last, "received no data from %s", name)
 	}
 	return r.printResult(last, "read %s up to %s", name, last.Next)
+}
+
+func (r *streamRead) write(ctx context.Context, c *client.Client, name string, w *chunkWriter, chunk client.Chunk) error {
+	if !r.long {
+		return w.write(chunk)
+	}
+	lines, err := r.longLines(ctx, c, name, chunk)
+	if err == nil {
+		_, err = w.out.Write(lines)
+	}
+	return err
 }
 
 // firstOffset returns the offset of the --resume file if there is one, or the start that the flags select.

@@ -36,7 +36,7 @@ func newSubscriptionCommand(in Invocation) *cobra.Command {
 	cmd.PersistentFlags().StringVar(&s.basePath, "stream-base-path", streamPath,
 		"`PATH` of the streams on the server")
 	cmd.AddCommand(
-		s.createCommand(), s.showCommand(), s.rewindCommand(), s.skipCommand(), s.setWebhookCommand(),
+		s.createCommand(), s.showCommand(), s.rewindCommand(), s.skipCommand(), s.setPatternsCommand(), s.setWebhookCommand(),
 		s.pauseCommand(), s.resumeCommand(), s.setLeaseCommand(), s.deleteCommand(),
 		&cobra.Command{
 			Use: "list", Short: "List the subscriptions", Args: noArgs, Aliases: []string{"ls"},

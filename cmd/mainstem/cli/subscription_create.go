@@ -13,9 +13,10 @@ import (
 
 // subscriptionCreation holds the flags of `mainstem subscription create`.
 type subscriptionCreation struct {
-	pattern, webhook, wakeStream, description, from string
-	streams, wakeOn                                 []string
-	minInterval, lease                              time.Duration
+	patternFlags
+	webhook, wakeStream, description, from string
+	streams, wakeOn                        []string
+	minInterval, lease                     time.Duration
 }
 
 func (s *subscriptionCommands) createCommand() *cobra.Command {
@@ -45,7 +46,7 @@ func (s *subscriptionCommands) createCommand() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&c.pattern, "pattern", "", "stream name `PATTERN`; * matches one segment, and ** any number")
+	c.addFlags(cmd)
 	f.StringSliceVar(&c.streams, "streams", nil, "stream `NAMES`, in addition to or instead of the pattern")
 	f.StringVar(&c.webhook, "webhook", "", "`URL` that receives the wakes")
 	f.StringVar(&c.wakeStream, "wake-stream", "", "`NAME` of a JSON stream that receives the wakes; you create this stream")
@@ -62,11 +63,13 @@ func (c subscriptionCreation) body() (map[string]any, error) {
 	wakeOn, rejection := subs.ParseWakeOn(c.wakeOn)
 	isFetch := c.webhook == "" && c.wakeStream == ""
 	switch {
-	case c.pattern == "" && len(c.streams) == 0:
+	case len(c.patterns) == 0 && len(c.streams) == 0:
 		return nil, errors.New("no stream is selected; use --pattern, --streams, or both")
+	case len(c.streams) > 0 && len(c.patterns)+len(c.exclude) > 1:
+		return nil, errors.New("--streams cannot be combined with a list of patterns; pass each name as a further --pattern")
 	case c.webhook != "" && c.wakeStream != "":
 		return nil, errors.New("use either --webhook or --wake-stream")
-	case isFetch && c.pattern == "":
+	case isFetch && len(c.patterns) == 0:
 		return nil, errors.New("workers that fetch need --pattern; add it, or use --webhook or --wake-stream")
 	case isFetch && c.minInterval != 0:
 		return nil, errors.New("--min-interval applies only to wakes; omit it, or use --webhook or --wake-stream")
@@ -79,9 +82,14 @@ func (c subscriptionCreation) body() (map[string]any, error) {
 	case c.lease < subs.LeaseTTLMin || c.lease > subs.LeaseTTLMax:
 		return nil, errors.New("--lease: use a duration from 1s to 10m")
 	}
-	body := map[string]any{"type": subs.PullWake.String(), "pattern": c.pattern, "streams": c.streams,
+	body := map[string]any{"type": subs.PullWake.String(), "streams": c.streams,
 		"wake_stream": c.wakeStream, "wake_on": wakeOn.Events(), "min_interval_ms": c.minInterval.Milliseconds(),
 		"lease_ttl_ms": c.lease.Milliseconds(), "description": c.description, "from": cmp.Or(c.from, "now")}
+	if len(c.patterns) == 1 && len(c.exclude) == 0 {
+		body["pattern"] = c.patterns[0]
+	} else {
+		body["patterns"], body["exclude"] = c.patterns, c.exclude
+	}
 	if isFetch {
 		body["type"], body["from"] = subs.FetchOnly.String(), cmp.Or(c.from, "start")
 	} else if c.webhook != "" {

@@ -17,6 +17,7 @@ type subscriptionHealth struct {
 	LastError       string `json:"last_error"`
 	Pending         uint64 `json:"pending_streams"`
 	Failing         uint64 `json:"failing_streams"`
+	Waiting         uint64 `json:"waiting_streams"`
 	AbsentWorkers   int    `json:"absent_workers"`
 	PausedAt        int64  `json:"paused_at"`
 	UnattendedSince int64  `json:"unattended_since"`
@@ -61,6 +62,13 @@ func (h subscriptionHealth) problems() (lines []string) {
 	}
 	add(h.Failing > 0, failing, withUnit(h.Failing, "stream"))
 	return lines
+}
+
+func (h subscriptionHealth) backlog() string {
+	if h.Waiting == 0 {
+		return withUnit(h.Pending, "stream")
+	}
+	return withUnit(h.Pending, "stream") + " (and " + withUnit(h.Waiting, "timer") + ")"
 }
 
 func (h subscriptionHealth) hasSlowCall() bool {

@@ -11,9 +11,10 @@ import (
 // subscriptionSummary is an element of the list of subscriptions.
 type subscriptionSummary struct {
 	subscriptionHealth
-	ID, Type        string
-	Pattern, Holder *string
-	Workers         int `json:"worker_count"`
+	ID, Type string
+	subscriptionPatterns
+	Holder  *string
+	Workers int `json:"worker_count"`
 }
 
 func (s *subscriptionCommands) list(ctx context.Context) error {
@@ -51,7 +52,7 @@ func printSubscriptions(out io.Writer, list []subscriptionSummary) error {
 		} else if sub.Workers > 0 && sub.Holder == nil {
 			workers = fmt.Sprint(sub.Workers - sub.AbsentWorkers)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", cellText(sub.ID), orDash(sub.Pattern), sub.state(), withUnit(sub.Pending, "stream"), workers)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", cellText(sub.ID), sub.patternText(), sub.state(), sub.backlog(), workers)
 	}
 	return w.Flush()
 }

@@ -15,48 +15,62 @@ import (
 )
 
 func (s *subscriptionCommands) rewindCommand() *cobra.Command {
-	var offset string
+	var offset, prefix string
 	var all bool
 	cmd := &cobra.Command{
 		Use: "rewind ID [STREAM]", Short: "Move a cursor back, to deliver data again", Args: argCount(1, 2),
 		SuggestFor: []string{"replay", "reset", "seek"},
-		Long: "Rewind one stream's cursor, or every cursor with --all. Everything after the offset is redelivered, " +
-			"including the close of a closed stream. Rewinding to a time never moves a cursor forward. Leases on the " +
+		Long: "Rewind one stream's cursor, those of a folder with --prefix, or every cursor with --all. Everything after the offset " +
+			"is redelivered, including the close of a closed stream. Rewinding to a time never moves a cursor forward. Leases on the " +
 			"rewound streams are revoked, as is any claimed wake.",
-		Example: "  mainstem subscription rewind answers runs/42\n  mainstem subscription rewind answers --all\n" +
+		Example: "  mainstem subscription rewind answers runs/42 --offset index:7\n  mainstem subscription rewind answers --prefix users/42/\n" +
 			"  mainstem subscription rewind answers --all --offset time:2026-12-26T10:00:00Z",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			body, done := map[string]any{"all": true}, "rewound "+args[0]
-			switch {
-			case all == (len(args) == 2):
-				return errors.New("use either STREAM or --all")
-			case !all:
-				body, done = map[string]any{"stream": args[1], "offset": offset}, fmt.Sprintf("moved the cursor of %s back", args[1])
-			case strings.HasPrefix(offset, "time:"):
-				body["offset"] = offset
-			case offset != "-1":
-				return errors.New("an offset belongs to one stream; with --all, omit --offset or use a time such as time:2026-12-26T10:00:00Z")
+			body, done := map[string]any{"offset": offset}, "rewound "+args[0]
+			switch hasStream, hasPrefix := len(args) == 2, cmd.Flags().Changed("prefix"); {
+			case hasStream && !hasPrefix && !all:
+				body["stream"], done = args[1], fmt.Sprintf("moved the cursor of %s back", args[1])
+			case hasStream || hasPrefix == all:
+				return errors.New("use either STREAM, --prefix or --all")
+			case offset != "-1" && !strings.HasPrefix(offset, "time:"):
+				return errors.New("an offset belongs to one stream; for several, omit --offset or use a time such as time:2026-12-26T10:00:00Z")
+			case all:
+				body["all"] = true
+			default:
+				body["prefix"], done = prefix, fmt.Sprintf("moved the cursors in %s back", prefix)
 			}
 			return s.operate(cmd.Context(), args[0], "rewind", body, done)
 		},
 	}
 	cmd.Flags().StringVar(&offset, "offset", "-1",
-		"new `OFFSET` of the cursor; -1 for the start of the stream, or a time such as time:2026-12-26T10:00:00Z")
+		"new `OFFSET` of the cursor; -1 for the start of the stream, index:N for message N, or a time such as time:2026-12-26T10:00:00Z")
+	cmd.Flags().StringVar(&prefix, "prefix", "", prefixUsage)
 	cmd.Flags().BoolVar(&all, "all", false, "move the cursors of all streams")
 	return cmd
 }
 
+const prefixUsage = "move the cursors of all streams in this `FOLDER`, which ends with a slash"
+
 func (s *subscriptionCommands) skipCommand() *cobra.Command {
-	var offset string
+	var offset, prefix string
 	cmd := &cobra.Command{
-		Use: "skip ID STREAM", Short: "Move a cursor forward, past data that a worker cannot process", Args: argCount(2, 2),
-		Long: "Skip a stream's next message if it has failed or is running, and revoke the lease on that stream. The " +
+		Use: "skip ID [STREAM]", Short: "Move a cursor forward, past data that a worker cannot process", Args: argCount(1, 2),
+		Long: "Skip a stream's next message if it has failed, is running or waits for a timer, and revoke the lease on that stream. The " +
 			"message stays in the stream. For workers that use raw wakes, this skips the whole next append while a wake " +
 			"is being handled or retried, and ends the wake. The command prints how many messages it skipped.\n\n" +
 			"With --offset index:N, workers continue at message N, whatever the state of the earlier ones. Use this in " +
-			"scripts: repeating it never drops another message.",
-		Example: "  mainstem subscription skip mailer orders/42\n  mainstem subscription skip mailer orders/42 --offset index:8",
+			"scripts: repeating it never drops another message.\n\n" +
+			"With --prefix, it skips everything in a folder before --offset, which is now or a time.",
+		Example: "  mainstem subscription skip mailer orders/42\n  mainstem subscription skip mailer orders/42 --offset index:8\n" +
+			"  mainstem subscription skip mailer --prefix shops/test/ --offset now",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			switch hasPrefix := cmd.Flags().Changed("prefix"); {
+			case hasPrefix == (len(args) == 2):
+				return errors.New("use either STREAM or --prefix")
+			case hasPrefix:
+				body := map[string]string{"prefix": prefix, "offset": offset}
+				return s.operate(cmd.Context(), args[0], "skip", body, fmt.Sprintf("moved the cursors in %s forward", prefix))
+			}
 			body := map[string]string{"stream": args[1], "offset": offset}
 			var moved struct {
 				Done    bool    `json:"done"`
@@ -79,6 +93,7 @@ func (s *subscriptionCommands) skipCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&offset, "offset", "", "new `OFFSET` of the cursor; index:N for message N, or now for the end of the stream")
+	cmd.Flags().StringVar(&prefix, "prefix", "", prefixUsage)
 	return cmd
 }
 

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"mainstem/cluster"
 )
 
 // A report fits on a terminal of 80 by 24 characters, between the command and the next prompt.
@@ -108,7 +110,7 @@ func (r subscriptionReport) distinctErrors(limit int) (lines []string) {
 
 func (r subscriptionReport) printFacts(w io.Writer) {
 	fmt.Fprintf(w, "status\t%s\nbacklog\t%s\npattern\t%s\nlease\t%s\n",
-		r.state(), withUnit(r.Pending, "stream"), orDash(r.Pattern), time.Duration(r.LeaseTTL)*time.Millisecond)
+		r.state(), r.backlog(), r.patternText(), time.Duration(r.LeaseTTL)*time.Millisecond)
 	if r.Description != nil && *r.Description != "" {
 		fmt.Fprintf(w, "description\t%s\n", cellText(*r.Description))
 	}
@@ -171,6 +173,9 @@ func numberOrDash(n *uint64) string {
 
 // urgency puts a pending stream whose lag is unknown between the lagging and the finished streams.
 func (s linkedStream) urgency() (n uint64) {
+	if s.RetryAt != 0 {
+		return 1
+	}
 	if s.Lag != nil {
 		n = *s.Lag
 	}
@@ -184,6 +189,8 @@ func (s linkedStream) state() string {
 	switch {
 	case s.Pending:
 		return "pending"
+	case s.RetryAt != 0:
+		return "waiting, due in " + cluster.FormatAge(time.Until(time.UnixMilli(s.RetryAt)))
 	case s.Lag == nil: // The stream has no indexes.
 		return "at " + s.AckedOffset
 	case *s.Lag > 0:
@@ -195,7 +202,7 @@ func (s linkedStream) state() string {
 // history returns the failure counts as a prefix of the state.
 func (s stuckStream) history() string {
 	switch {
-	case s.Crashes > 0:
+	case s.Crashes > 0 && s.Attempts > 0:
 		return fmt.Sprintf("%s (%d crashed), ", withUnit(s.Attempts, "failure"), s.Crashes)
 	case s.Attempts > 0:
 		return withUnit(s.Attempts, "failure") + ", "

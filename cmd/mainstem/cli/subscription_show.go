@@ -14,16 +14,17 @@ import (
 // subscriptionDetails contains the printed fields of a subscription (§6.3).
 type subscriptionDetails struct {
 	subscriptionHealth
-	ID, Type             string
-	Pattern, Description *string
-	WakeStream           *string  `json:"wake_stream"`
-	LeaseTTL             int64    `json:"lease_ttl_ms"`
-	WakeOn               []string `json:"wake_on"`
-	MinInterval          int64    `json:"min_interval_ms"`
-	Webhook              *struct{ URL string }
-	Streams              []linkedStream
-	Workers              []subscriptionWorker
-	Stuck                []stuckStream
+	ID, Type string
+	subscriptionPatterns
+	Description *string
+	WakeStream  *string  `json:"wake_stream"`
+	LeaseTTL    int64    `json:"lease_ttl_ms"`
+	WakeOn      []string `json:"wake_on"`
+	MinInterval int64    `json:"min_interval_ms"`
+	Webhook     *struct{ URL string }
+	Streams     []linkedStream
+	Workers     []subscriptionWorker
+	Stuck       []stuckStream
 }
 
 type linkedStream struct {
@@ -32,6 +33,7 @@ type linkedStream struct {
 	AckedOffset string  `json:"acked_offset"`
 	Index, Lag  *uint64 // nil if unknown
 	Pending     bool
+	RetryAt     int64 `json:"retry_at"`
 }
 
 type subscriptionWorker struct {
