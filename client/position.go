@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// The next four functions return positions, which Read, Follow and ReadPage accept in place of an offset. A
+// The next five functions return positions, which Read, Follow and ReadPage accept in place of an offset. A
 // position rounds down to the start of its append. Other servers than Mainstem reject positions.
 
 // Last returns the position of the last n messages of a stream.
@@ -19,6 +19,10 @@ func Last(n uint64) string { return "tail:" + strconv.FormatUint(n, 10) }
 
 // AtIndex returns the position of the message with an index. The first message has the index 0.
 func AtIndex(n uint64) string { return "index:" + strconv.FormatUint(n, 10) }
+
+// AtKey returns the position of the message with this MessageInfo.Key. Unlike an index, a key never names another message.
+// If its own no longer exists, the read fails with ErrNotFound, ErrGone or ErrConflict.
+func AtKey(key string) string { return "key:" + key }
 
 // Since returns the position of the first append at or after a time of the server.
 func Since(t time.Time) string { return "time:" + t.UTC().Format(time.RFC3339Nano) }

@@ -39,7 +39,7 @@ type Chunk struct {
 	failure      error  // see Err
 	noLeader     bool   // the node could not confirm that its replica is current
 	cursor       string // for the next live read
-	unwanted     uint64 // number of messages before the one that AtIndex names
+	unwanted     uint64 // number of messages before the one that AtIndex or AtKey names
 }
 
 // Err returns an error that matches ErrWriterFailed if the chunk ends a stream whose writer has failed without a will.
@@ -146,7 +146,8 @@ func (r *reader) step(ctx context.Context) error {
 
 // deliver passes a chunk to the caller.
 func (r *reader) deliver(chunk Chunk) {
-	if p, _ := stream.ParsePosition(r.offset); p != nil && p.Kind == stream.IndexPosition && chunk.Index != nil {
+	p, _ := stream.ParsePosition(r.offset)
+	if p != nil && (p.Kind == stream.IndexPosition || p.Kind == stream.KeyPosition) && chunk.Index != nil {
 		chunk.unwanted = p.Number - min(p.Number, *chunk.Index)
 	}
 	if chunk.CloseReason == ClosedByLease && !chunk.endsWithWill {

@@ -264,8 +264,8 @@ paths:
       parameters:
         - name: offset
           in: query
-          description: 'An offset, `-1` for the start (the default), `now`, or a position: `tail:N`, `index:N`, `time:TIME`
-            or `checkpoint:NAME`. A live read needs it.'
+          description: 'An offset, `-1` for the start (the default), `now`, or a position: `tail:N`, `index:N`, `key:KEY`,
+            `time:TIME` or `checkpoint:NAME`. A live read needs it.'
           schema: {type: string}
         - name: live
           in: query

@@ -134,6 +134,8 @@ func (q *search) resolve(p stream.Position, now stream.Time) (pos uint64, err er
 		return 0, err
 	case p.Kind == stream.TailPosition:
 		return q.findLast(p.Number, earliest, tail)
+	case p.Kind == stream.KeyPosition && p.Number >= tail.index.Number():
+		return 0, &stream.Rejection{Code: stream.Replaced}
 	case p.Number > tail.index.Number():
 		return 0, &stream.Rejection{Code: stream.InvalidOffset, Detail: "the number is beyond the end of the stream; " +
 			"use at most index:" + tail.index.String() + ", which is the Stream-Next-Index of HEAD"}
@@ -141,6 +143,9 @@ func (q *search) resolve(p stream.Position, now stream.Time) (pos uint64, err er
 		return 0, q.CheckRetained(q.Earliest - 1)
 	}
 	pos, err = q.findNumber(p.Number, earliest, tail)
+	if err == nil && p.Kind == stream.KeyPosition && q.OffsetAt(pos+1).Incarnation != p.Incarnation {
+		return 0, &stream.Rejection{Code: stream.Replaced}
+	}
 	if err != nil || len(q.Aliases) == 0 {
 		return pos, err
 	}

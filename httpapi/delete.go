@@ -154,14 +154,14 @@ func (s *Server) trimOffset(c *request.Context, name stream.Name, text string, c
 		}
 		return s.offsetBefore(c, name, index, 0, condition)
 	case "through":
-		incarnation, index, ok := parseMessageKey(name, value)
-		if !ok {
+		key, ok := stream.ParseMessageKey(value)
+		if !ok || key.Stream != name {
 			return nil, problem.Invalid(header.EarliestOffset, "has no message key of this stream",
 				"pass the stream and the key exactly as the handler received them")
 		}
-		to, err := s.offsetBefore(c, name, index+1, incarnation, condition)
+		to, err := s.offsetBefore(c, name, key.Number+1, key.Incarnation, condition)
 		isLost := errors.Is(err, &stream.Rejection{Code: stream.InvalidOffset})
-		if isLost || to != nil && to.Incarnation != incarnation {
+		if isLost || to != nil && to.Incarnation != key.Incarnation {
 			// The message was lost, the stream was replaced, or the message is inside the first append after a fork or a restore.
 			return nil, nil
 		}
@@ -197,13 +197,4 @@ func (s *Server) offsetBefore(
 		return nil, err
 	}
 	return &to, nil
-}
-
-// parseMessageKey parses the key that a consumer gets with a message of this stream: NAME:INCARNATION:INDEX.
-func parseMessageKey(name stream.Name, key string) (incarnation, index uint64, ok bool) {
-	numbers, hasName := strings.CutPrefix(key, string(name)+":")
-	first, second, _ := strings.Cut(numbers, ":")
-	incarnation, hasIncarnation := stream.ParseInteger(first)
-	index, hasIndex := stream.ParseInteger(second)
-	return incarnation, index, hasName && hasIncarnation && hasIndex
 }

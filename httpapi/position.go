@@ -75,7 +75,10 @@ func (q *readQuery) isPage() bool { return q.PageMessages > 0 }
 // the position is resolved once, and caches see only URLs whose meaning does not change.
 func (r *readRequest) redirectToOffset() error {
 	position := *r.query.position
-	if r.condition != nil {
+	switch {
+	case position.Kind == stream.KeyPosition && position.Stream != r.query.Name:
+		return problem.Invalid("the position", "has the key of another stream", "pass the stream and the key exactly as the handler received them")
+	case position.Kind == stream.IndexPosition && r.condition != nil:
 		position.Incarnation = r.condition.Incarnation
 	}
 	offset, err := r.session.Resolve(r.Ctx(), r.query.Name, position)
@@ -99,11 +102,11 @@ func (r *readRequest) redirectToOffset() error {
 }
 
 // waitsAtStart reports whether a read from a position waits for the creation of its stream. Each position
-// except a later number is the start of a stream without data.
+// except a key or a later number is the start of a stream without data.
 func (r *readRequest) waitsAtStart() bool {
 	waits, _ := r.waitsForCreation() // An invalid header selects no rule.
 	p := r.query.position
-	return waits && !r.query.isPage() && (p.Kind != stream.IndexPosition || p.Number == 0)
+	return waits && !r.query.isPage() && p.Kind != stream.KeyPosition && (p.Kind != stream.IndexPosition || p.Number == 0)
 }
 
 // replaceParameter replaces the value of one parameter. All others keep their order and their escapes.

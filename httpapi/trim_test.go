@@ -198,3 +198,36 @@ func TestTrimByIndexRejectsACompactedStream(t *testing.T) {
 	wantTrim(t, s, "s", "index:1", 400, stored)
 	wantTrim(t, s, "s", "through:s:1:0", 400, stored)
 }
+
+func TestAKeyReadsOnlyItsOwnMessage(t *testing.T) {
+	_, s, before, after := restoredNumbers(t, stream.FeatureLevel)
+	wantRead := func(name, key string, status int, want string) {
+		t.Helper()
+		res := do(s, "GET", base+name+"?offset=key:"+key, "")
+		if res.want(t, status); status != 307 {
+			return
+		}
+		if got := do(s, "GET", base+name+res.header.Get("Location"), "").text(); got != want {
+			t.Fatalf("%s: got %s, want %s", key, got, want)
+		}
+	}
+	wantRead("s", "s:"+before+":0", 307, "[0,1,2,3,4,5,6,7]")
+	wantRead("s", "s:"+before+":4", 307, "[4,5,6,7]")
+	wantRead("s", "s:"+after+":5", 307, "[5,6,7]")
+	wantRead("s", "s:"+after+":7", 307, "[7]")
+	for _, lost := range []string{before + ":5", before + ":8", before + ":99", after + ":4"} {
+		wantRead("s", "s:"+lost, 412, "")
+	}
+	for _, malformed := range []string{"", "1:4", "s:4", "other:1:4", "s:1:x"} {
+		wantRead("s", malformed, 400, "")
+	}
+	do(s, "PUT", base+"f", "", "Stream-Forked-From", base+"s").want(t, 201)
+	wantRead("f", "f:"+before+":4", 307, "[4,5,6,7]")
+	wantTrim(t, s, "s", "through:s:"+before+":0", 204, "[1,2,3,4,5,6,7]")
+	wantRead("s", "s:"+before+":0", 410, "")
+	do(s, "DELETE", base+"f", "").want(t, 204)
+	do(s, "DELETE", base+"s", "").want(t, 204)
+	wantRead("s", "s:"+before+":4", 404, "")
+	createNumbers(t, s)
+	wantRead("s", "s:"+before+":4", 412, "")
+}

@@ -9,6 +9,7 @@ type PositionKind string
 const (
 	TailPosition       PositionKind = "tail"
 	IndexPosition      PositionKind = "index"
+	KeyPosition        PositionKind = "key"
 	TimePosition       PositionKind = "time"
 	CheckpointPosition PositionKind = "checkpoint"
 )
@@ -20,8 +21,10 @@ type Position struct {
 	Number     uint64 // of messages before the tail, or of one message
 	At         Time
 	Checkpoint string
-	// Incarnation is the Info.NewestIncarnation to which an index refers, or 0 for the current one.
+	// Incarnation is the Info.NewestIncarnation to which an index refers, or 0 for the current one. For a
+	// key, it is that of the message.
 	Incarnation uint64
+	Stream      Name // of a key
 }
 
 // ParsePosition parses a value of the parameter offset. It returns nil if the value has no colon, as
@@ -37,6 +40,9 @@ func ParsePosition(s string) (*Position, error) {
 	case TailPosition, IndexPosition:
 		p.Number, ok = ParseInteger(value)
 		example = "a whole number from 0, for example " + kind + ":100"
+	case KeyPosition:
+		*p, ok = ParseMessageKey(value)
+		example = "the key exactly as a consumer received it, for example key:orders/1:7:4200"
 	case TimePosition:
 		p.At, ok = parseQueryTime(value)
 		example = "a time with its zone or a date, for example time:2026-12-26T10:00:00Z"
@@ -48,6 +54,19 @@ func ParsePosition(s string) (*Position, error) {
 		return nil, &Rejection{Code: InvalidOffset, Detail: "the position is malformed; use " + example}
 	}
 	return p, nil
+}
+
+// ParseMessageKey parses the key that a consumer gets with a message: NAME:INCARNATION:INDEX. A name can contain colons.
+func ParseMessageKey(key string) (p Position, ok bool) {
+	var numbers [2]uint64
+	for i := range numbers {
+		colon := strings.LastIndexByte(key, ':')
+		if numbers[i], ok = ParseInteger(key[colon+1:]); !ok || colon < 0 {
+			return Position{}, false
+		}
+		key = key[:colon]
+	}
+	return Position{Kind: KeyPosition, Stream: Name(key), Number: numbers[0], Incarnation: numbers[1]}, true
 }
 
 // parseQueryTime is ParseTime for a query, which turns the plus sign of a zone into a space.

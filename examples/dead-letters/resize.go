@@ -17,14 +17,13 @@ import (
 	"mainstem/client"
 )
 
-const deadLetters, jsonType = "dead/resize", "application/json"
+const jsonType = "application/json"
 
 // errPermanent marks the errors that no retry can fix.
 var errPermanent = errors.New("permanent failure")
 
 type letter struct {
 	Stream string `json:"stream"`
-	Index  uint64 `json:"index"`
 	Key    string `json:"key"`
 	Error  string `json:"error"`
 }
@@ -60,10 +59,11 @@ func (w worker) handle(ctx context.Context, message json.RawMessage, info client
 }
 
 func (w worker) giveUp(ctx context.Context, info client.MessageInfo, cause error) error {
-	body, err := json.Marshal(letter{info.Stream, info.Index, info.Key, fmt.Sprintf("%.1000s", cause)})
+	body, err := json.Marshal(letter{info.Stream, info.Key, fmt.Sprintf("%.1000s", cause)})
 	if err != nil {
 		return err
 	}
+	deadLetters := info.Stream + "/dead"
 	_, _, err = w.client.Create(ctx, deadLetters, client.CreateOptions{ContentType: jsonType})
 	if err != nil && !errors.Is(err, client.ErrConflict) { // An operator may have changed the stream's retention.
 		return err
@@ -74,13 +74,16 @@ func (w worker) giveUp(ctx context.Context, info client.MessageInfo, cause error
 }
 
 func (w worker) redrive(ctx context.Context, l letter, _ client.MessageInfo) error {
-	for message, err := range client.Messages[json.RawMessage](w.client.Read(ctx, l.Stream, client.AtIndex(l.Index))) {
-		if err != nil {
+	for message, err := range client.Messages[json.RawMessage](w.client.Read(ctx, l.Stream, client.AtKey(l.Key))) {
+		if errors.Is(err, client.ErrNotFound) || errors.Is(err, client.ErrGone) || errors.Is(err, client.ErrConflict) {
+			break
+		} else if err != nil {
 			return err
 		}
 		return resize(message, l.Key)
 	}
-	return fmt.Errorf("%s no longer exists", l.Key)
+	log.Println(l.Key, "no longer exists.")
+	return nil
 }
 
 func main() {
@@ -91,7 +94,7 @@ func main() {
 	ctx, w := context.Background(), worker{c, setting("CRASHES", 5)}
 	options := client.ConsumeOptions{Shared: true, Lease: time.Duration(setting("LEASE", 30)) * time.Second}
 	if len(os.Args) > 1 && os.Args[1] == "redrive" {
-		log.Fatal(client.Consume(ctx, c, "resize-redrive", deadLetters, w.redrive, options))
+		log.Fatal(client.Consume(ctx, c, "resize-redrive", "photos/*/dead", w.redrive, options))
 	}
 	log.Fatal(client.Consume(ctx, c, "resize", "photos/*", w.handle, options))
 }

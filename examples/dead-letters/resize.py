@@ -5,7 +5,7 @@ import sys
 from hashlib import sha256
 from typing import Any
 
-from mainstem import MessageInfo
+from mainstem import MainstemError, MessageInfo
 from mainstem.blocking import Mainstem
 
 mainstem = Mainstem(os.environ["DS_URL"].split(","))
@@ -31,18 +31,23 @@ def handle(photo: object, info: MessageInfo) -> None:
             raise PermanentError(f"Crashed {info.crashes} times.")
         resize(photo, info.key)
     except PermanentError as error:
-        letter = {"stream": info.stream, "index": info.index, "key": info.key, "error": str(error)[:1000]}
+        letter = {"stream": info.stream, "key": info.key, "error": str(error)[:1000]}
         id = sha256(info.key.encode()).hexdigest()  # A key can exceed the size limit of an ID.
-        mainstem.append("dead/resize", letter, id=id, create=True)
+        mainstem.append(f"{info.stream}/dead", letter, id=id, create=True)
 
 
 def redrive(letter: dict[str, Any], _: MessageInfo) -> None:
-    for photo in mainstem.messages(letter["stream"], index=letter["index"], live=False):
-        return resize(photo, letter["key"])
-    raise LookupError(f"{letter['key']} no longer exists.")
+    try:
+        photo = next(iter(mainstem.messages(letter["stream"], key=letter["key"], live=False)))
+    except MainstemError as error:
+        if error.status not in (404, 410, 412):
+            raise
+        print(letter["key"], "no longer exists.", file=sys.stderr, flush=True)
+    else:
+        resize(photo, letter["key"])
 
 
 if sys.argv[1:] == ["redrive"]:
-    mainstem.consume("resize-redrive", "dead/resize", redrive, shared=True, lease_seconds=LEASE)
+    mainstem.consume("resize-redrive", "photos/*/dead", redrive, shared=True, lease_seconds=LEASE)
 else:
     mainstem.consume("resize", "photos/*", handle, shared=True, lease_seconds=LEASE)

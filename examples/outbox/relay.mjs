@@ -19,7 +19,8 @@ async function relay(selection) {
   const sent = []
   async function send({ position, id, stream, event }) {
     try {
-      await mainstem.append(stream, rawJson(event), { id, create: true }).catch(dropErased)
+      const options = { id, create: true }
+      await mainstem.append(stream, rawJson(event), options).catch(dropErased)
       sent.push(position)
       blocked.delete(stream)
     } catch (error) {

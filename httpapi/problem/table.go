@@ -297,7 +297,7 @@ var (
 	_ = streams.add(Kind{Status: 412, Reason: "CONDITION_FAILED", rejection: stream.ConditionFailed,
 		What: "a conditional header is false", Remedy: "read the stream, then decide"})
 	_ = streams.add(Kind{Status: 412, Reason: "STREAM_REPLACED", rejection: stream.Replaced,
-		What: "the stream in Stream-Incarnation was deleted or has expired", Remedy: "stop using it"})
+		What: "the stream in Stream-Incarnation, or the message with this key, no longer exists", Remedy: "stop using it"})
 	ContentEncoding = streams.add(Kind{Status: 415, Reason: "CONTENT_ENCODING",
 		What: "this server decodes only the Content-Encoding gzip", Remedy: unwritten + "use gzip, or no encoding"})
 )

@@ -27,12 +27,18 @@ type deadLetterRecipe struct {
 	node    *harness.Node
 	client  *client.Client
 	process *harness.Process
+
+	crashesMax int
 }
 
-type deadLetter struct {
-	Stream, Key, Error string
-	Index              int
+type deadLetter struct{ Stream, Key, Error string }
+
+func (l deadLetter) isAbout(name string, index int) bool {
+	return l.Stream == name && strings.HasPrefix(l.Key, name+":") && strings.HasSuffix(l.Key, ":"+strconv.Itoa(index))
 }
+
+// longName leaves just enough room for the name of its dead letters.
+var longName = "photos/" + strings.Repeat("n", 1010)
 
 func TestDeadLetterRecipeGivesUpOnlyOnPoisonMessages(t *testing.T) {
 	harness.ReleaseTier(t)
@@ -45,6 +51,45 @@ func TestDeadLetterRecipeGivesUpOnlyOnPoisonMessages(t *testing.T) {
 			crashed := r.isolateACrash()
 			r.setAsideInvalidMessages()
 			r.redrive(crashed)
+		})
+	}
+}
+
+func TestRedriveRunsOnlyTheMessageOfItsLetter(t *testing.T) {
+	harness.ReleaseTier(t)
+	t.Parallel()
+	for _, language := range []string{"javascript", "python", "go"} {
+		t.Run(language, func(t *testing.T) {
+			harness.Parallel(t, harness.Waiting)
+			r, backups := newDeadLetterRecipe(t, language), t.TempDir()
+			run := func(command string, args ...string) { t.Helper(); commandAt(t, r.node, command, args...) }
+			r.process.Kill()
+			r.crashesMax = 0 // Each message becomes a dead letter.
+			r.start(nil)
+			for _, name := range []string{"kept", "trimmed", "recreated", "deleted"} {
+				r.append("photos/"+name, `"`+name+`-1.png"`, `"`+name+`-2.png"`)
+			}
+			r.await("the last letter", func() bool {
+				_, err := r.client.Head(t.Context(), "photos/deleted/dead")
+				return err == nil
+			})
+			awaitIdle(t, r.node, "resize")
+			r.process.Kill()
+
+			run("backup create", backups)
+			restoreInPlace(t, r.node, backups)
+			run("stream trim photos/trimmed index:2")
+			run("stream delete photos/deleted")
+			run("stream delete photos/recreated")
+			r.append("photos/recreated", `"other-1.png"`, `"other-2.png"`)
+			r.command = append(r.command, "redrive")
+			r.start(nil)
+			r.awaitResized("kept-2.png")
+			awaitIdle(t, r.node, "resize-redrive")
+			log := fileText(t, r.logPath())
+			if !r.hasResized("kept-1.png") || strings.Count(log, "resized ") != 2 || strings.Count(log, "no longer exists") != 6 {
+				t.Errorf("got %q, want the two kept photos, and a report of the six others", log)
+			}
 		})
 	}
 }
@@ -73,7 +118,7 @@ func TestTrimRecipeLosesNothingBesideAWriter(t *testing.T) {
 }
 
 func newDeadLetterRecipe(t *testing.T, language string) *deadLetterRecipe {
-	r := &deadLetterRecipe{t: t, dir: t.TempDir(), node: harness.StartCluster(t, 1).Leader()}
+	r := &deadLetterRecipe{t: t, dir: t.TempDir(), node: harness.StartCluster(t, 1).Leader(), crashesMax: recipeCrashes}
 	example := func(name string) string {
 		return fileText(t, filepath.Join(harness.Root(t), "examples", "dead-letters", name))
 	}
@@ -119,7 +164,7 @@ func (r *deadLetterRecipe) isolateACrash() deadLetter {
 	r.append("photos/crash", `"c.png"`, `"huge.png"`, `"d.png"`)
 	r.awaitResized("d.png")
 	letters := r.letters()
-	if len(letters) != 1 || letters[0].Stream != "photos/crash" || letters[0].Index != 1 || !strings.Contains(letters[0].Error, "3 times") {
+	if len(letters) != 1 || !letters[0].isAbout("photos/crash", 1) || !strings.Contains(letters[0].Error, "3 times") {
 		r.t.Fatalf("got the dead letters %v, want only the message that crashes", letters)
 	}
 	return letters[0]
@@ -128,13 +173,12 @@ func (r *deadLetterRecipe) isolateACrash() deadLetter {
 // setAsideInvalidMessages includes messages that a worker could not append again, and a key that is too long for an ID.
 func (r *deadLetterRecipe) setAsideInvalidMessages() {
 	const bodyBytesMax, depth = 10 << 20, 9990
-	name := "photos/" + strings.Repeat("n", 1015)
 	invalid := []string{
 		"null", "7", "[]", `{"name":"\ud800"}`, "1e999", strings.Repeat("9", 5000),
 		`["` + strings.Repeat("x", bodyBytesMax-10) + `"]`, strings.Repeat("[", depth) + strings.Repeat("]", depth),
 	}
 	for _, message := range append(invalid, `"e.png"`) {
-		r.append(name, message)
+		r.append(longName, message)
 	}
 	r.awaitResized("e.png")
 	letters := r.letters()[1:]
@@ -142,7 +186,7 @@ func (r *deadLetterRecipe) setAsideInvalidMessages() {
 		r.t.Fatalf("got %d dead letters, want %d", len(letters), len(invalid))
 	}
 	for i, l := range letters {
-		if l.Stream != name || l.Index != i || !strings.Contains(l.Error, "a file name") {
+		if !l.isAbout(longName, i) || !strings.Contains(l.Error, "a file name") {
 			r.t.Fatalf("got %v, want message %d with its stream and error", l, i)
 		}
 	}
@@ -162,7 +206,7 @@ func (r *deadLetterRecipe) redrive(crashed deadLetter) {
 }
 
 func (r *deadLetterRecipe) start(env []string) {
-	env = append(env, "DS_URL="+r.node.URL(), "LEASE=3", "CRASHES="+strconv.Itoa(recipeCrashes))
+	env = append(env, "DS_URL="+r.node.URL(), "LEASE=3", "CRASHES="+strconv.Itoa(r.crashesMax))
 	var err error
 	if r.process, err = harness.StartProcess(r.logPath(), env, r.command[0], r.command[1:]...); err != nil {
 		r.t.Fatal(err)
@@ -211,13 +255,15 @@ func (r *deadLetterRecipe) append(name string, messages ...string) {
 
 func (r *deadLetterRecipe) letters() (letters []deadLetter) {
 	r.t.Helper()
-	for l, err := range client.Messages[deadLetter](r.client.Read(r.t.Context(), "dead/resize", client.Start)) {
-		if errors.Is(err, client.ErrNotFound) {
-			return nil
-		} else if err != nil {
-			r.t.Fatal(err)
+	for _, name := range []string{"photos/outage", "photos/crash", longName} {
+		for l, err := range client.Messages[deadLetter](r.client.Read(r.t.Context(), name+"/dead", client.Start)) {
+			if errors.Is(err, client.ErrNotFound) {
+				break
+			} else if err != nil {
+				r.t.Fatal(err)
+			}
+			letters = append(letters, l)
 		}
-		letters = append(letters, l)
 	}
 	return letters
 }

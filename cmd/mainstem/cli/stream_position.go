@@ -71,12 +71,12 @@ func (r *readStart) position(ctx context.Context, c *client.Client, name string)
 	return last, nil
 }
 
-// indexOfPosition returns the number of the message that index: or tail: names, and otherwise 0. It leaves errors to
+// indexOfPosition returns the number of the message that index:, key: or tail: names, and otherwise 0. It leaves errors to
 // the read.
 func indexOfPosition(ctx context.Context, c *client.Client, name, position string) uint64 {
 	p, _ := stream.ParsePosition(position)
 	switch {
-	case p != nil && p.Kind == stream.IndexPosition:
+	case p != nil && (p.Kind == stream.IndexPosition || p.Kind == stream.KeyPosition):
 		return p.Number
 	case p != nil && p.Kind == stream.TailPosition:
 		if info, err := c.Head(ctx, name); err == nil && info.NextIndex != nil {

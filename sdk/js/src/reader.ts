@@ -13,7 +13,14 @@ import { backoffMs, times } from "./times.ts"
 
 /** Where a read begins. The option [`from`](#from) explains each value. */
 export type Position =
-  "start" | "now" | { offset: string } | { index: number } | { tail: number } | { time: Date } | { checkpoint: string }
+  | "start"
+  | "now"
+  | { offset: string }
+  | { index: number }
+  | { key: string }
+  | { tail: number }
+  | { time: Date }
+  | { checkpoint: string }
 
 export interface Abortable {
   /**
@@ -36,6 +43,7 @@ export interface ReadOptions extends Abortable {
    * | `"now"` | at its current end |
    * | `{ offset: string }` | after the batch that returned this offset |
    * | `{ index: number }` | at the message with this index |
+   * | `{ key: string }` | at the message with a consumer's `key`; the read throws if that message no longer exists |
    * | `{ tail: number }` | this many messages before the end |
    * | `{ time: Date }` | at this time |
    * | `{ checkpoint: string }` | at this [checkpoint](#writer) |
@@ -526,7 +534,8 @@ export class Reader {
     const { from = "start", live = true, persistent = false } = options
     if (options.signal?.aborted) return
     const reading = { name, isText, persistent, offset: offsetOf(from) }
-    let first = (from as { index?: number }).index ?? 0
+    const { index, key } = from as { index?: number; key?: string }
+    let first = index ?? Number(key?.split(":").at(-1) ?? 0)
     const end = childOf(options.signal)
     const { signal } = end
     try {
@@ -751,7 +760,7 @@ function offsetOf(from: Position): string {
   if (from === "start") return "-1"
   if (typeof from === "string") return from
   // The server checks the value.
-  for (const kind of ["offset", "index", "tail", "time", "checkpoint"]) {
+  for (const kind of ["offset", "index", "key", "tail", "time", "checkpoint"]) {
     const value = (from as Record<string, string | number | Date> | null)?.[kind]
     if (value === undefined) continue
     return (kind === "offset" ? "" : `${kind}:`) + (value instanceof Date ? value.toJSON() : value)

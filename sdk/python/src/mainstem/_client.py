@@ -401,7 +401,7 @@ class Mainstem:
         read fails over. If no node can serve it for `retry_seconds`, it raises `UnavailableError`.
 
         By default, the read begins at the start of the stream. To begin elsewhere, pass one of `offset`, `index`,
-        `tail`, `time` and `checkpoint`.
+        `key`, `tail`, `time` and `checkpoint`.
 
         Args:
             live: With `False`, the read ends at the current end of the stream, and does not wait for new messages.
@@ -453,7 +453,7 @@ class Mainstem:
         ```
 
         Args:
-            live, persistent, timeout_seconds, offset, index, tail, time, checkpoint:
+            live, persistent, timeout_seconds, offset, index, key, tail, time, checkpoint:
                 As in [`messages`](#mainstemmessages).
         """
         source = _reader.read(self._connection, name, position, live=live, persistent=persistent)
@@ -481,7 +481,7 @@ class Mainstem:
         U+FFFD. `index` and `tail` count appends.
 
         Args:
-            live, persistent, timeout_seconds, offset, index, tail, time, checkpoint:
+            live, persistent, timeout_seconds, offset, index, key, tail, time, checkpoint:
                 As in [`messages`](#mainstemmessages).
         """
         source = _reader.read(self._connection, name, position, live=live, persistent=persistent, is_text=True)
@@ -505,7 +505,7 @@ class Mainstem:
         ```
 
         Args:
-            live, persistent, timeout_seconds, offset, index, tail, time, checkpoint:
+            live, persistent, timeout_seconds, offset, index, key, tail, time, checkpoint:
                 As in [`messages`](#mainstemmessages).
         """
         source = _reader.read(self._connection, name, position, live=live, persistent=persistent, is_text=True)

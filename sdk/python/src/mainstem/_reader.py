@@ -40,6 +40,8 @@ class Position(TypedDict, total=False):
     """
     index: int | None
     """Starts exactly at this zero-based message index."""
+    key: str | None
+    """Starts exactly at the message with a consumer's `info.key`. The read fails if that message no longer exists."""
     tail: int | None
     """Starts this many messages before the end. Reads start on an append boundary, so you may get more."""
     time: datetime | None
@@ -141,7 +143,7 @@ async def read(
     connection: Connection, name: str, position: Position, *, live: bool, persistent: bool, is_text: bool = False
 ) -> AsyncGenerator[Batch, None]:
     """Returns the batches from exactly a position on. A persistent read continues after each error that can pass."""
-    offset, first = _offset_of(position), position.get("index") or 0
+    offset, first = _offset_of(position), _first_index(position)
     pause, has_contact = _times.BACKOFF_SECONDS, False
     is_lost = False
     while True:
@@ -431,8 +433,14 @@ async def _events(connection: Connection, request: Request) -> AsyncGenerator[li
                 yield events
 
 
+def _first_index(position: Position) -> int:
+    """Returns the index below which a read drops the messages of its first append."""
+    number = (position.get("key") or "").rpartition(":")[2]
+    return int(number) if number.isdecimal() else position.get("index") or 0
+
+
 def _offset_of(position: Position) -> str:
-    kinds = {"offset": str, "index": int, "tail": int, "time": datetime, "checkpoint": str}
+    kinds = {"offset": str, "index": int, "key": str, "tail": int, "time": datetime, "checkpoint": str}
     given = [(key, value) for key, value in position.items() if value is not None or key not in kinds]
     if not given:
         return "-1"
