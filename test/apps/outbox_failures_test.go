@@ -194,7 +194,7 @@ func TestOutboxSurvivesEraseTrimAndRebuild(t *testing.T) {
 	commandAt(t, app.node, "stream trim deposits/cy/events index:1")
 	app.start("projection.mjs totals-2").waitOutput(t, "Version 1 of cy is missing")
 	app.await("SELECT string_agg(account || total, ' ' ORDER BY projection, account) = 'bob20 cy31 bob20' FROM totals")
-	if got := commandAt(t, app.node, "stream list --prefix deposits/") + app.query("TABLE applied"); strings.Contains(got, "ada") {
+	if got := commandAt(t, app.node, "stream list deposits/") + app.query("TABLE applied"); strings.Contains(got, "ada") {
 		t.Errorf("got %s, want nothing of the erased customer", got)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -70,7 +71,7 @@ func TestWorkerRecipesSurviveEraseTrimRestoreAndRebuild(t *testing.T) {
 
 			run("subscription pause", recipe.subscription)
 			write("m2")
-			run("stream delete --erase --yes --prefix", recipe.folder)
+			run("stream delete --erase --yes", "--prefix", recipe.folder)
 			write("m3")
 			write("m4")
 			run("stream trim", stream, "index:1")
@@ -117,10 +118,10 @@ func awaitIdle(t *testing.T, n *harness.Node, subscription string) {
 	defer c.CloseIdle()
 	harness.Eventually(t, stepTimeout, "no pending stream in "+subscription, func() error {
 		var status struct {
-			Pending *int `json:"pending_streams"`
+			Pending int `json:"pending_streams"`
 		}
 		a, err := c.Get("/v1/stream/__ds/subscriptions/"+subscription, nil)
-		if err != nil || json.Unmarshal(a.Body, &status) != nil || status.Pending == nil || *status.Pending > 0 {
+		if err != nil || a.Status != http.StatusOK || json.Unmarshal(a.Body, &status) != nil || status.Pending > 0 {
 			return errors.Join(fmt.Errorf("got %s", a), err)
 		}
 		return nil
@@ -180,7 +181,7 @@ func TestEventLogSurvivesEraseTrimRestoreAndRebuild(t *testing.T) {
 		!slices.Equal(bob, []accountMessage{{Type: "snapshot", Balance: 16}}) || strings.Contains(text, "private") {
 		t.Errorf("got %s, want only a snapshot with the balance 16", text)
 	}
-	if got := commandAt(t, node, "stream list --prefix receipts/"); strings.Contains(got, "bob") {
+	if got := commandAt(t, node, "stream list receipts/"); strings.Contains(got, "bob") {
 		t.Errorf("got %s, want no receipts of the erased account", got)
 	}
 }
