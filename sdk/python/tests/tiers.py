@@ -66,6 +66,9 @@ CI = {
     "public/asgi/test_endings.py::test_failure_has_only_a_text_that_the_model_has_yielded",
     "public/asgi/test_run_faults.py::test_pause_holds_no_process_and_counts_for_no_limit",
     "public/asgi/test_run_faults.py::test_longer_outage_leaves_the_run_to_the_next_attempt",
+    # The safe defaults
+    "public/asgi/test_stopped_tools.py::test_message_during_a_payment[pydantic-ai-True]",
+    "public/asgi/test_graph_state.py::test_each_branch_has_its_own_state[True]",
     # Access control and untrusted input
     "public/asgi/test_browser_input.py::test_route_follows_the_cases",
     "public/asgi/test_browser_input.py::test_one_message_gets_the_checks_for_a_browser",
@@ -74,7 +77,7 @@ CI = {
     "public/asgi/test_browser_input.py::test_steering_message_names_no_file",
     "public/asgi/test_browser_input.py::test_file_urls_takes_only_prefixes_that_end_their_host",
     "public/asgi/test_graph_state.py::test_only_streams_of_backends_have_the_state_and_hidden_messages",
-    "public/asgi/test_graph_state.py::test_server_with_the_token_of_a_user_keeps_its_thread",
+    "public/asgi/test_graph_state.py::test_server_with_the_token_of_a_user_stores_no_readable_thread",
 }
 
 

@@ -11,7 +11,8 @@ from typing import Any
 
 from mainstem import Chats, _times
 from mainstem._chats.routes import shutdown
-from mainstem._chats.run import run
+from mainstem._chats.routes.answering import Answering
+from mainstem._chats.run import declared, run
 from mainstem._chats.store import chat
 
 LONG_SECONDS = 100
@@ -81,6 +82,27 @@ def has_runs() -> bool:
 def runs_of(chats: Chats) -> dict[str, bool]:
     """Returns the ID of each run of a worker, and whether it waits for another. No response shows this in time."""
     return {one.turn.id: one.state is run.State.WAITING for runs in chats._runs._runs.values() for one in runs}
+
+
+class _Verbatim(declared.Encoder):
+    _has_begun = False
+
+    def begin(self) -> list[Any]:
+        return []
+
+    def encode(self, value: Any) -> list[Any]:
+        has_begun, self._has_begun = self._has_begun or value["type"] == "start", True
+        return [value] if has_begun else [*super().begin(), value]
+
+
+class VerbatimChats(Chats):
+    """Lets a model of the AI SDK's format yield its own `start` and `finish`, as the shared scenarios do."""
+
+    async def _ask(self, *arguments: Any) -> Any:
+        asked = await super()._ask(*arguments)
+        if isinstance(asked, Answering) and asked.run.turn.format == "ai-sdk":
+            asked.call._encoder = _Verbatim(asked.run.turn.message_id)
+        return asked
 
 
 def _code_of(task: asyncio.Task[Any]) -> CodeType | None:

@@ -1,4 +1,4 @@
-"""Version 0.4.0 has left no notes on the finished calls of an interrupted task."""
+"""A stored thread can lack the notes on the finished calls of an interrupted task."""
 
 from typing import Any
 
@@ -8,10 +8,7 @@ from test_graph_tools import Shop
 from mainstem import Mainstem
 
 
-@pytest.mark.parametrize(("continues", "first"), [(True, "paid 90"), (False, "The server stopped")])
-async def test_task_without_notes_repeats_no_payment(
-    client: Mainstem, monkeypatch: pytest.MonkeyPatch, continues: bool, first: str
-) -> None:
+async def test_task_without_notes_repeats_no_payment(client: Mainstem, monkeypatch: pytest.MonkeyPatch) -> None:
     from mainstem.frameworks._langgraph_tools import Tools
 
     async def no_outputs(*_: Any) -> list[Any]:
@@ -19,6 +16,6 @@ async def test_task_without_notes_repeats_no_payment(
 
     monkeypatch.setattr(Tools, "at_interrupt", no_outputs)
     shop = Shop(client, [("inner", 90), ("inner", 40)])
-    await shop.play(continues=continues, denied=(40,))
+    await shop.play(denied=(40,))
     assert (shop.asked, shop.ledger, shop.results[1]) == ([90, 40], [90], "denied 40")
-    assert shop.results[0].startswith(first)
+    assert shop.results[0] == "paid 90"

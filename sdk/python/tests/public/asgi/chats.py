@@ -60,7 +60,7 @@ class Worker:
     def __init__(
         self, folder: str, model: Any, overlap: Any = "replace", format: Any = "ai-sdk", **options: Any
     ) -> None:
-        self.chats = Chats(**options)
+        self.chats = times.VerbatimChats(**options)
         self._folder, self._model, self._options = folder, model, {"overlap": overlap, "format": format}
 
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
@@ -208,10 +208,12 @@ class Asked:
         self.prompt, self.is_aborted = summary(answer.messages), True
         for i, step in enumerate(self._script):
             if isinstance(step, str):
-                self._paused_after = i + all(
-                    one["type"] != "start" for one in self._script[:i] if isinstance(one, dict)
-                )
-                await (self.gate.wait() if step == "pause" else eventually(answer.steering))
+                events = [one["type"] for one in self._script[:i] if isinstance(one, dict)]
+                self._paused_after = i + (bool(events) and "start" not in events)
+                await eventually(answer.steering if step == "steer" else lambda: self.gate.is_set() or answer.is_stopped)
+                # A stop does not cancel a model whose tool is running.
+                if answer.is_stopped:
+                    return
             else:
                 yield step
         self.is_aborted = False

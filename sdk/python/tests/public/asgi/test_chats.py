@@ -54,7 +54,7 @@ async def test_history_tells_stopped_failed_and_lost_answers_apart(app: Applicat
     # A stop that names an earlier answer spares this one.
     asked = app.ask(["q3"], unfinished("next"))
     await app.until_stored("next")
-    assert not await app.chats.stop(app.name, answer.id)
+    assert not await app.chats.stop(app.name, answer.answer_id)
     assert (await app.chats.history(app.name)).answer_id == app.answers[2].answer_id
     job = await reserve(app.chats, app.name, message("q4"))
     await asked
@@ -131,7 +131,7 @@ async def test_user_message_steers_the_running_answer_or_follows_it(client: Main
     app = Application(client, overlap="steer")
     first = app.ask(["q1"], [*say("a1"), "steer", *say("more")])
     await app.until_stored("a1")
-    assert chunks_in((await app.ask(["q2"], say("unused"))).body) == []
+    assert chunks_in((await app.ask(["q2"])).body) == []
     await first
     assert await app.texts() == ["q1", "a1 (q2) more"]
 
@@ -164,7 +164,7 @@ async def test_approval_waits_for_the_running_answer(app: Application, gains_par
     await eventually(lambda: first.task.done() or list(times.runs_of(worker.chats).values()) == [True] * 2)
     gate.set()
     assert b"abort" not in (await first).body
-    assert sorted([(await click).status for click in clicks]) == [409 if gains_part else 200, 409]
+    assert sorted([b"has changed" in (await click).body for click in clicks]) == [gains_part, True]
     assert [summary(run.messages) for run in app.answers[1:]] == [["q", "output-available approval-responded"]] * (
         not gains_part
     )

@@ -17,7 +17,7 @@ from fastapi import FastAPI, Request
 from jobs import reserve, write
 from workers import eventually
 
-from mainstem import Chats, InvalidRequestError, Mainstem, ModelRun, create_token, parts, path
+from mainstem import Chats, InvalidRequestError, Mainstem, MainstemError, ModelRun, create_token, parts, path
 
 import times
 from cluster import Cluster
@@ -47,7 +47,7 @@ def send(app: Any, line: str, data: bytes, headers: dict[str, str]) -> Call:
 
 class Server:
     def __init__(self, client: Mainstem, folder: str = "tests", **options: Any) -> None:
-        self.client, self.chats = client, Chats(client, lease_seconds=3600, **options)
+        self.client, self.chats = client, Chats(client, lease_seconds=3600, common_files=False, **options)
         self.folder = path("{}/{}/{}/", folder, uuid.uuid4().hex, "ä@example.com")
         self.name, self.app = f"{self.folder}c", FastAPI()
         self.prompts: list[list[str]] = []
@@ -193,7 +193,6 @@ async def test_files_of_a_model_become_references_if_the_request_names_its_run(c
     assert f'"/chat/c/stream?{reference.replace(":", "=")}"' in rest.body.decode()
     await server.ask(message("q3"))
     assert server.prompts[0][3].split() == urls
-    # A tab of version 0.2.0 follows the answer.
     records = await Call(server.app, f"GET /chat/c/stream?answer={'a' * 16}&from=0")
     assert f'"/chat/c/stream?{reference.replace(":", "=")}"' in records.body.decode()
 
@@ -207,9 +206,10 @@ async def test_missing_and_large_files_are_refused_and_old_ones_become_notes(cli
     for question, text in (foreign, "not stored in this chat"), (with_files("q0", a, a, a), "100 files with 8 bytes"):
         refused = await server.ask(question)
         assert (refused.status, text in refused.body.decode()) == (400, True)
-        for call in server.chats.add_messages(server.name, [question]), reserve(server.chats, server.name, question):
-            with pytest.raises(InvalidRequestError, match=text):
-                await call
+        with pytest.raises(InvalidRequestError, match=text):
+            await server.chats.add_messages(server.name, [question])
+        with pytest.raises(MainstemError, match="INVALID_REQUEST"):
+            await reserve(server.chats, server.name, question)
     assert server.prompts == []
     await server.ask(with_files("q1", a, b))
     await server.ask(with_files("q2", c))
@@ -265,7 +265,7 @@ async def test_steering_has_its_file_and_the_answer_only_the_reference(client: M
     assert ("base64" in stored, file["url"].encode() in first.body) == (False, True)
 
 
-async def test_route_behind_resumable_gets_the_files_of_a_tab_of_0_2_0(client: Mainstem) -> None:
+async def test_tab_can_send_back_the_urls_of_its_page(client: Mainstem) -> None:
     app = Application(client)
     uploaded = await send(app.worker(), "PUT /chat/c/stream?mainstem-file", b"1", {"content-type": "text/plain"})
     file = {"type": "file", "mediaType": "text/plain", **json.loads(uploaded.body)}
@@ -274,8 +274,8 @@ async def test_route_behind_resumable_gets_the_files_of_a_tab_of_0_2_0(client: M
     url = messages[0]["parts"][1]["url"]
     assert (await Call(app.worker(), f"GET {url}")).body == b"1"
     await app.ask([*messages, "q2"], say("b"))
-    for prompt in app.answers[0].messages, app.answers[1].messages, app.answers[1].messages:
-        assert content_of(prompt)[0] == f"q1 {data_url(b'1')}"
+    for prompt in app.answers[0].messages, app.answers[1].messages:
+        assert content_of(prompt)[0] == "q1 [File text/plain]\n1"
     assert content_of((await app.chats.history(app.name)).messages) == [f"q1 {file['url']}", "a", "q2", "b"]
     assert (await app.ask([with_files("q1", file)], id="other")).status == 400
 

@@ -115,12 +115,12 @@ async def test_each_branch_has_its_own_state(client: Mainstem, has_saver: bool) 
     assert [*book.states[-1]["files"]] == ["a", "c"]
 
 
-async def test_state_is_kept_only_with_the_option(client: Mainstem) -> None:
+async def test_state_is_kept_unless_the_option_is_off(client: Mainstem) -> None:
     book = Notebook(client)
-    book.options = {"keep_state": True}
+    book.options = {"keep_state": False}
     assert [await book.send(text) for text in "ab"] == ["a", "b"]
     assert not [one async for one in client.list(f"{book.name}/files/")]
-    book.options = {"keep_state": True}
+    book.options = {}
     assert [await book.send(text) for text in "cd"] == ["c", "c d"]
 
 
@@ -227,16 +227,15 @@ async def test_field_with_nan_is_kept(client: Mainstem) -> None:
     assert str(book.states[-1].get("other")) == "{'rows': 2, 'mean': nan}"
 
 
-async def test_server_with_the_token_of_a_user_keeps_its_thread(
+async def test_server_with_the_token_of_a_user_stores_no_readable_thread(
     cluster: Any, end_of_runs: Any, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """A program of version 0.4.0 can have one token for each tenant."""
     folder, scopes = f"tests/{uuid.uuid4().hex}", ["read", "append", "create", "delete"]
-    token = create_token(private_key=cluster.private_key, subject="app", streams=f"{folder}/**", scopes=scopes)
+    token = create_token(private_key=cluster.private_key, subject="app", streams=[f"{folder}/**", "runs/**"], scopes=scopes)
     async with Mainstem(cluster.urls, token=token) as client:
         book = Notebook(client)
-        book.name, book.options = f"{folder}/chat", {}
+        book.name = f"{folder}/chat"
         await book.send("ask")
-        assert (await book.approve(), len(book.states)) == ("ask", 1)
+        assert [one.name async for one in client.list(f"{book.name}/threads/")] == []
         await end_of_runs()
     assert "auth.jwt.backend_subjects" in caplog.text

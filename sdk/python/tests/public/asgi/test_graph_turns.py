@@ -32,12 +32,12 @@ def graph_of(llm: Any, prepare: Any, *, has_saver: bool) -> Any:
     return builder.add_edge(START, "first").add_edge("first", "agent").compile(InMemorySaver() if has_saver else None)
 
 
-async def ask_each(stage: Stage, graphs: list[Any], **options: Any) -> str:
+async def ask_each(stage: Stage, graphs: list[Any], keep_state: bool = False) -> str:
     """Returns the log of the chat."""
     from mainstem.frameworks import langgraph
 
     name, chats, rest = f"tests/{uuid.uuid4().hex}", Chats(stage.client, lease_seconds=300), iter(graphs)
-    runs = Runs(chats, lambda run: langgraph.stream(next(rest), run, **options), folder=f"{name}-runs/", format="parts")
+    runs = Runs(chats, lambda run: langgraph.stream(next(rest), run, keep_state=keep_state), folder=f"{name}-runs/", format="parts")
     for turn in range(len(graphs)):
         await chats.answer(name, question(turn), runs)
         await runs.idle()

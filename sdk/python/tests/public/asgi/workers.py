@@ -1,6 +1,7 @@
 """Workers, a user and a model for the tests of chats."""
 
 import asyncio
+import inspect
 import contextlib
 import re
 import socket
@@ -177,6 +178,6 @@ class User:
 
 async def eventually(condition: Callable[[], object | Awaitable[object]]) -> None:
     deadline = time.monotonic() + 90
-    while not (await result if asyncio.iscoroutine(result := condition()) else result):
+    while not (await result if inspect.isawaitable(result := condition()) else result):
         assert time.monotonic() < deadline, "the condition did not become true"
         await asyncio.sleep(0.02)
