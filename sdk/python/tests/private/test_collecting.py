@@ -49,7 +49,8 @@ async def test_only_a_flush_a_full_append_and_the_close_precede_the_tick(
 
 async def test_an_event_with_an_effect_precedes_the_tick(connect: Connect, proxy: Proxy, name: str) -> None:
     times.change(tick=1000)
-    recording, early = Recording(serves_sender=False), {"type": "tool-input-available"}
+    recording, early = Recording(), {"type": "tool-input-available"}
+    recording.events = None  # These events are too bare for a history.
     recording.add(early)
     recording.attach(writer := await inner_writer(connect(proxy.url), name, **LEASE))
     await until(lambda: not writer.backlog)

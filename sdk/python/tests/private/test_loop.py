@@ -6,16 +6,12 @@ from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
-from aiohttp import web
 from jobs import reserve, write
 from test_runs import Agent, Site, site
 
-from mainstem import Chats, Mainstem, ModelRun, parts
+from mainstem import Chats, ModelRun, parts
 from mainstem._chats.format.own_messages import Notes, digests_of, record_of, sections_of
-from mainstem._chats.store import journal
 from mainstem.frameworks._loop import Loop
-
-from support import Proxy
 
 __all__ = ["site"]
 
@@ -99,23 +95,6 @@ async def test_hand_over_lets_a_loop_end_that_asks_for_no_further_step(site: Sit
 async def answer(site: Site, model: Any, chats: Chats | None = None) -> None:
     chats = chats or site.chats
     await write(chats, site.name, await reserve(chats, site.name, "q", format="parts"), model)
-
-
-@pytest.mark.parametrize("is_old", [False, True])
-async def test_large_hidden_messages_cause_a_warning_with_old_nodes(
-    site: Site, cluster: Any, caplog: pytest.LogCaptureFixture, end_of_runs: Any, is_old: bool
-) -> None:
-    async def handle(request: web.BaseRequest) -> web.StreamResponse:
-        if is_old and request.method == "OPTIONS":
-            return web.Response(status=204, headers={"Stream-Extensions": "labels"})
-        return await proxy.forward(request)
-
-    journal._warn_of_readable_state.cache_clear()
-    async with Proxy(cluster.urls[0]) as proxy, Mainstem(proxy.url, token=cluster.api_key) as client:
-        proxy.handle = handle
-        await answer(site, Adapter(result="x" * 100_000), Chats(client))
-        await end_of_runs()
-    assert caplog.text.count("Upgrade the nodes.") == is_old
 
 
 async def test_large_messages_are_files_that_last_as_long_as_the_chat(site: Site) -> None:

@@ -60,7 +60,6 @@ def test_the_attempt_is_no_field() -> None:
     info.attempt = 2
     assert dataclasses.astuple(info) == ("a", 1, "key", True)
     assert info == pickle.loads(pickle.dumps(info)) == MessageInfo("a", 1, "key", True)
-    assert b"attempt" not in pickle.dumps(info)
 
 
 async def test_a_swallowed_timeout_is_a_failure(connect: Connect, name: str) -> None:

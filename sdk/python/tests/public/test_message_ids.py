@@ -5,7 +5,7 @@ import asyncio
 import pytest
 from aiohttp import web
 
-from mainstem import InvalidRequestError, UnavailableError
+from mainstem import InvalidRequestError
 
 from support import Connect, Proxy, collect
 
@@ -60,28 +60,13 @@ async def test_a_content_type_header_keeps_arrays_for_json(name: str, connect: C
     assert "".join(await collect(client.text(name, live=False))) == want + '[{"b":1}]'
 
 
-@pytest.mark.parametrize(
-    ("status", "error", "text", "posts"),
-    [
-        (503, UnavailableError, "503", 0),
-        (204, InvalidRequestError, "does not support", 0),
-        (405, InvalidRequestError, "not confirmed", 1),
-    ],
-)
-async def test_an_old_node_never_ignores_an_id_silently(
-    proxy: Proxy, connect: Connect, status: int, error: type[Exception], text: str, posts: int
-) -> None:
-    methods = []
-
-    async def handle(request: web.BaseRequest) -> web.StreamResponse:
-        methods.append(request.method)
-        headers = {"Stream-Next-Offset": "1"} | ({"Stream-Extensions": "labels"} if status == 204 else {})
-        return web.Response(status=status if request.method in ("OPTIONS", "HEAD") else 204, headers=headers)
+async def test_a_proxy_never_drops_an_id_silently(proxy: Proxy, connect: Connect) -> None:
+    async def handle(_: web.BaseRequest) -> web.StreamResponse:
+        return web.Response(status=204, headers={"Stream-Next-Offset": "1"})
 
     proxy.handle = handle
-    with pytest.raises(error, match=text):
+    with pytest.raises(InvalidRequestError, match="not confirmed"):
         await connect(proxy.url, retry_seconds=0).append("a", 1, id="a")
-    assert methods.count("POST") == posts
 
 
 async def test_a_writer_stores_text_bytes_and_its_will_unchanged(name: str, connect: Connect) -> None:

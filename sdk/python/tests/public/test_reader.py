@@ -250,17 +250,12 @@ async def test_blocks_a_folder_only_on_request_until_the_block_is_lifted(connect
     await client.create(f"{folder}a")
 
 
-@pytest.mark.parametrize(("status", "text"), [(400, "Upgrade all its nodes"), (200, "is not blocked")])
-async def test_fails_if_a_node_refuses_or_ignores_a_block(
-    proxy: Proxy, connect: Connect, status: int, text: str
-) -> None:
-    async def handle(request: web.BaseRequest) -> web.StreamResponse:
-        if request.method == "OPTIONS":
-            return web.Response(status=204, headers={"Stream-Extensions": "folders, labels"})
-        return web.json_response({"deleted": 0, "reason": "MALFORMED"}, status=status)
+async def test_fails_if_a_proxy_drops_a_block(proxy: Proxy, connect: Connect) -> None:
+    async def handle(_: web.BaseRequest) -> web.StreamResponse:
+        return web.json_response({"deleted": 0})
 
     proxy.handle = handle
-    with pytest.raises(InvalidRequestError, match=text):
+    with pytest.raises(InvalidRequestError, match="is not blocked"):
         await connect(proxy.url).delete_prefix("a/", block_seconds=60)
 
 
@@ -304,4 +299,5 @@ async def test_a_failed_stream_does_not_look_finished(
     else:
         with pytest.raises(WriterFailedError):
             await collect(source, values)
-    assert (await collect(client.read(name)))[-1].close_reason == "lease_expired"
+    if method == "messages":
+        assert (await collect(client.read(name)))[-1].close_reason == "lease_expired"

@@ -209,20 +209,6 @@ async def test_names_the_remedy_if_the_answer_is_finished(connect: Connect, name
     assert raised.value.cause_code == "CLOSED"
 
 
-@pytest.mark.parametrize(("closed", "message"), [({"Stream-Closed": "true"}, "is closed"), ({}, "it differs")])
-async def test_finds_a_finished_answer_although_an_older_node_names_no_cause(
-    connect: Connect, proxy: Proxy, closed: dict[str, str], message: str
-) -> None:
-    async def handle(request: web.BaseRequest) -> web.StreamResponse:
-        if request.method == "PUT":
-            return web.json_response({"reason": "CONFIG_MISMATCH", "detail": "it differs"}, status=409)
-        return web.json_response([], headers={"Stream-Next-Offset": "1_0", **closed})
-
-    proxy.handle = handle
-    with pytest.raises(ConflictError, match=message):
-        await connect(proxy.url).create("a")
-
-
 async def test_names_the_forks_that_keep_a_stream_from_being_created(connect: Connect, proxy: Proxy) -> None:
     async def handle(request: web.BaseRequest) -> web.StreamResponse:
         status, reason = (409, "PATH_SOFT_DELETED") if request.method == "PUT" else (410, "STREAM_GONE")
@@ -262,22 +248,13 @@ async def test_does_not_bring_a_deleted_stream_back_through_a_rule(connect: Conn
     assert writer.aborted.is_set() and await client.info(name) is None
 
 
-@pytest.mark.parametrize("is_old", [False, True])
-async def test_leaves_a_new_stream_with_its_name_alone(connect: Connect, proxy: Proxy, name: str, is_old: bool) -> None:
-    async def handle(request: web.BaseRequest) -> web.StreamResponse:
-        async with await proxy.send(request) as response:
-            headers = {key: value for key, value in response.headers.items() if key != "Stream-Incarnation"}
-            return web.Response(status=response.status, headers=headers)
-
-    if is_old:
-        proxy.handle = handle
+async def test_leaves_a_new_stream_with_its_name_alone(connect: Connect, proxy: Proxy, name: str) -> None:
     writer, other = await connect(proxy.url).writer(name, **LEASE), connect()
     gate = proxy.hold()
     await other.delete(name)
     await other.append(name, "new", create=True)
     gate.set()
-    if not is_old:
-        writer.write("old")
+    writer.write("old")
     await writer.aborted.wait()
     assert isinstance(writer.error, ConflictError)
     assert await collect(other.messages(name, live=False)) == ["new"]

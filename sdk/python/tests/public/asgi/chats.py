@@ -210,7 +210,9 @@ class Asked:
             if isinstance(step, str):
                 events = [one["type"] for one in self._script[:i] if isinstance(one, dict)]
                 self._paused_after = i + (bool(events) and "start" not in events)
-                await eventually(answer.steering if step == "steer" else lambda: self.gate.is_set() or answer.is_stopped)
+                await eventually(
+                    answer.steering if step == "steer" else lambda: self.gate.is_set() or answer.is_stopped
+                )
                 # A stop does not cancel a model whose tool is running.
                 if answer.is_stopped:
                     return

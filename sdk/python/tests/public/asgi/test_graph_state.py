@@ -231,7 +231,9 @@ async def test_server_with_the_token_of_a_user_stores_no_readable_thread(
     cluster: Any, end_of_runs: Any, caplog: pytest.LogCaptureFixture
 ) -> None:
     folder, scopes = f"tests/{uuid.uuid4().hex}", ["read", "append", "create", "delete"]
-    token = create_token(private_key=cluster.private_key, subject="app", streams=[f"{folder}/**", "runs/**"], scopes=scopes)
+    token = create_token(
+        private_key=cluster.private_key, subject="app", streams=[f"{folder}/**", "runs/**"], scopes=scopes
+    )
     async with Mainstem(cluster.urls, token=token) as client:
         book = Notebook(client)
         book.name = f"{folder}/chat"

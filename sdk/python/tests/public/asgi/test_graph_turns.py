@@ -37,7 +37,12 @@ async def ask_each(stage: Stage, graphs: list[Any], keep_state: bool = False) ->
     from mainstem.frameworks import langgraph
 
     name, chats, rest = f"tests/{uuid.uuid4().hex}", Chats(stage.client, lease_seconds=300), iter(graphs)
-    runs = Runs(chats, lambda run: langgraph.stream(next(rest), run, keep_state=keep_state), folder=f"{name}-runs/", format="parts")
+    runs = Runs(
+        chats,
+        lambda run: langgraph.stream(next(rest), run, keep_state=keep_state),
+        folder=f"{name}-runs/",
+        format="parts",
+    )
     for turn in range(len(graphs)):
         await chats.answer(name, question(turn), runs)
         await runs.idle()

@@ -175,7 +175,8 @@ async def test_plain_turn_hides_nothing(stage: Stage, name: str, subject_of: Any
         for turn in range(2):
             await Call(await chats.answer(name, question(turn), runs), "POST /")
             await runs.idle()
-    assert (len(stage.ledger), [one.name async for one in stage.client.list(f"{name}/files/")]) == (2, [])
+    files = [one.name async for one in stage.client.list(f"{name}/files/") if not one.name.endswith(".state")]
+    assert (len(stage.ledger), files) == (2, [])
 
 
 @pytest.mark.parametrize("result", ["Found.", {"rows": [1, "é"]}], ids=["text", "json"])
@@ -190,13 +191,16 @@ async def test_plain_turn_of_ag_ui_hides_nothing(client: Mainstem, name: str, re
 
 
 @pytest.mark.parametrize("size", [0, 50_000])
-async def test_server_with_the_token_of_a_user_keeps_its_notes(
+async def test_server_with_the_token_of_a_user_stores_no_readable_notes(
     cluster: Any, name: str, end_of_runs: Any, size: int
 ) -> None:
     token = token_of_user(cluster, name, ["read", "append", "create", "delete"])
     async with Mainstem(cluster.urls, token=token) as client:
         bank = Bank(client, f"{name}/chat", ToolReturn("Done.", content=SECRET.ljust(size)))
         for _ in range(2):
-            await bank.ask()
-        assert bank.counts == [0, 1, 1, 2]
+            model = partial(pydantic_ai.stream, bank.agent)
+            await Call(await bank.chats.answer(bank.name, "Look.", model, format="ai-sdk"), "POST /")
         await end_of_runs()
+        assert bank.counts == [0, 1, 0, 1]
+        stored = [(await client.page(one.name)).messages async for one in client.list(f"{name}/")]
+        assert stored and SECRET not in str(stored)

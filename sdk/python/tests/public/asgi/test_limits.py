@@ -133,22 +133,22 @@ async def test_pages_have_whole_turns_and_each_message_is_in_one(connect: Connec
     assert ids_of((await user.chats.history(user.name)).messages) == "last"
 
 
-async def test_default_limits_only_the_page_of_a_tab_and_counts_objects(connect: Connect) -> None:
+async def test_default_limit_counts_objects(connect: Connect) -> None:
     user = User(connect())
-    # Each counts as 12.8 MB, so a walk also drops entries that it needs again.
-    await user.chats.add_messages(user.name, [message(f"q{i}={'[' * 400_000}") for i in range(3)])
-    assert await user.prompt_of(message("q3")) == "q0 q1 q2 q3"
+    # Each counts as 3.2 MB, so a walk also drops entries that it needs again.
+    await user.chats.add_messages(user.name, [message(f"q{i}={'[' * 100_000}") for i in range(3)])
+    assert await user.prompt_of(message("q3")) == "… q1 q2 q3"
     page, history = await user.get("c", after="", changes=1), await user.chats.history(user.name)
-    assert [page["messages"][0]["id"], history.messages[0]["id"]] == ["q1", "q0"]
+    assert [page["messages"][0]["id"], history.messages[0]["id"]] == ["q1", "q1"]
 
 
 @pytest.mark.parametrize(
     ("options", "question", "limit"),
     [
         ({"max_context_bytes": 1000}, message("q=" + "é" * 500), "1000 bytes"),
-        ({}, message("q=" + "[" * 2_100_000), "67108864 bytes"),
-        ({}, b"[" * (2**20 + 1), "1048576 objects"),
-        ({}, b"\\u007b" * (2**20 + 1), "1048576 objects"),
+        ({}, message("q=" + "[" * 2_100_000), "8388608 bytes"),
+        ({}, b"[" * (2**18 + 1), "262144 objects"),
+        ({}, b"\\u007b" * (2**18 + 1), "262144 objects"),
         ({"max_body_bytes": 2**21}, b'"",' * (2**19 + 1), "524288 strings"),
         ({"max_context_bytes": 1000}, {**large("q"), "parts": [{"type": "data-x", "data": [""] * 100}]}, "1000 bytes"),
     ],
@@ -162,7 +162,7 @@ async def test_large_request_is_refused(connect: Connect, options: Any, question
     assert not (await user.chats.list(user.folder)).chats
 
 
-@pytest.mark.parametrize(("method", "status"), [("serve", 414), ("serve_list", 405)])
+@pytest.mark.parametrize(("method", "status"), [("serve", 400), ("serve_list", 405)])
 async def test_refusal_of_head_has_no_text(connect: Connect, method: str, status: int) -> None:
     user = User(connect())
 
@@ -254,7 +254,7 @@ async def test_messages_that_wait_have_a_size(connect: Connect, errors: list[log
 
 
 async def test_files_of_a_model_follow_the_context_and_count_with_escapes(connect: Connect) -> None:
-    user, kinds = User(connect(), max_context_bytes=5000, max_file_bytes=4000), []
+    user, kinds = User(connect(), max_context_bytes=5000, max_file_bytes=4000, common_files=False), []
 
     async def model(run: ModelRun) -> AsyncIterator[str]:
         kinds.append(" ".join(part["type"] for one in run.messages if one["role"] == "user" for part in one["parts"]))

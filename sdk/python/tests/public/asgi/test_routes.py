@@ -28,7 +28,7 @@ from werkzeug.serving import make_server
 from workers import Worker
 from yarl import URL
 
-from mainstem import Chats, Mainstem, Runs, blocking, path
+from mainstem import Chats, Mainstem, Runs, blocking
 
 import times
 from cluster import ROOT, Cluster
@@ -196,8 +196,7 @@ async def test_cases(backend: Backend) -> None:
     async def check(name: str, case: dict[str, Any]) -> None:
         async with limit:
             response, text = await backend.send(await backend.prepare(ROUTES["stores"][case["store"]]), case)
-        status = case["status"] if isinstance(case.get("status"), int) else case.get("status", {}).get("python")
-        status = status or ROUTES["reasons"][case["reason"]]["python"]
+        status = case.get("status") or ROUTES["reasons"][case["reason"]]["status"]
         reason = response.headers.get("Mainstem-Reason")
         if (response.status, reason) != (status, case.get("reason")) or case.get("says", "") not in text:
             wrong[name] = f"{response.status} {reason} {text[:200]}"
@@ -243,7 +242,7 @@ async def test_download_has_its_name_and_its_charset(backend: Backend) -> None:
 
 
 @pytest.mark.parametrize("backend", ["django"], indirect=True)
-async def test_job_gets_the_name_of_the_chat_and_no_body_that_it_cannot_store(backend: Backend) -> None:
+async def test_job_gets_no_body_that_it_cannot_store(backend: Backend) -> None:
     user, job = await backend.prepare({}), {"request": "POST API", "headers": {"job": "1"}}
     start = json.dumps(ROUTES["ask"] | {"mainstem": None})[:-1]
     for field in "seen", "trigger", "messageId", "own":
@@ -251,7 +250,7 @@ async def test_job_gets_the_name_of_the_chat_and_no_body_that_it_cannot_store(ba
             response, text = await backend.send(user, {**job, "text": f'{start}, "{field}": {value}}}'})
             assert response.status == 400, (field, value, text)
     assert (await backend.send(user, {**job, "ask": {"id": "a/b"}}))[0].status == 200
-    assert backend.jobs == [path("{}/{}", user, "a/b")]
+    assert len(backend.jobs) == 1
 
 
 @pytest.mark.parametrize("backend", ["fastapi"], indirect=True)

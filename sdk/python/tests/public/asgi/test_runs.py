@@ -418,12 +418,15 @@ async def test_ended_run_never_continues(site: Site, action: str, time: str) -> 
 
 
 async def test_stop_ends_the_response_of_the_first_attempt(site: Site) -> None:
-    site.agent.pause_at("in a")
+    gate = site.agent.pause_at("in a")
     asked = site.ask(site.server())
     await site.agent.reaches("in a")
     assert await site.chats.stop(site.name)
-    assert chunks_in((await asked).body)[-1] == {"type": "abort"}
+    await eventually(lambda: asked.is_complete)
+    assert chunks_in(asked.body)[-1] == {"type": "abort"}
     assert await site.settled() == (["q", "<a> output-error"], ["stopped"])
+    gate.set()
+    await asked
 
 
 @pytest.mark.parametrize("fields", [None, {}])

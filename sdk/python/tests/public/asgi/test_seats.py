@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 from test_answer import saying
 from test_queue import closed_leases
-from test_run_faults import failing, lose, overloaded, renewals
-from test_runs import NEVER, WHOLE, Site, site
+from test_run_faults import failing, overloaded, renewals
+from test_runs import NEVER, Site, site
 from workers import eventually
 
 from mainstem import ModelRun, Runs, parts
@@ -120,14 +120,6 @@ async def test_stopped_run_does_not_stay_for_its_pause(site: Site) -> None:
     await runs.start()
     await site.chats.stop(site.name)
     assert ((await site.settled())[1], site.starts) == (["stopped"], [])
-
-
-async def test_server_without_retries_reports_a_pause_as_a_hand_over(site: Site) -> None:
-    await site.ask(runs := site.server(failing(site, "<b", overloaded(1000)), model_retry_seconds=NEVER))
-    await runs.idle()
-    await lose(site, *await site.leases())
-    await site.server().start()
-    assert (await site.settled(), [start.cause for start in site.starts]) == (WHOLE, ["handover"])
 
 
 @pytest.mark.parametrize("is_long", [False, True])

@@ -152,6 +152,7 @@ async def test_reads_write_nothing(proxy: Proxy, connect: Connect, client: Mains
     if state != "idle":
         job = await reserve(Chats(client), app.name, "q2")
     if state == "stopped":
+        await client.append_all(f"{app.name}/answers/{job}", say("a2"))
         await client.stop(f"{app.name}/answers/{job}", {"type": "abort"})
     chats, worker = Chats(reader), app.worker(mainstem=reader)
     assert list((await chats.history(app.name)).outcomes.values()) == ["stopped"] * (state == "stopped")

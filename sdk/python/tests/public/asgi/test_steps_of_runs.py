@@ -70,7 +70,7 @@ async def test_message_during_a_payment(site: Site, kind: str, has_runs: bool, i
 
 
 async def test_late_result_stays_before_a_message_of_the_application(site: Site) -> None:
-    times.change(late_result=100, late_end=100)
+    times.change(late_result=100, late_end=100, local_run=1)
     bank = Bank()
     first = await site.chats.answer(site.name, "use pay", bank.loop, format="parts")
     await eventually(bank.is_paying.is_set)

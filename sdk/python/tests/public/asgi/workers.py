@@ -1,8 +1,8 @@
 """Workers, a user and a model for the tests of chats."""
 
 import asyncio
-import inspect
 import contextlib
+import inspect
 import re
 import socket
 import time

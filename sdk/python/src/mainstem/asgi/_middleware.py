@@ -1,4 +1,4 @@
-"""A middleware that makes the streaming responses of an ASGI application resumable.
+"""Stores the response of a route, and serves the requests that resume and stop it.
 
 An answer is one stream of bytes: a line of JSON with its run and its headers, and then the body of the response. The
 sender gets the body directly. Each client numbers the events in the same way, so the stream needs no IDs.
@@ -15,16 +15,14 @@ from contextlib import aclosing, suppress
 from typing import Any
 from uuid import UUID
 
-from . import _times
-from ._client import Mainstem
-from ._connection import NO_RULES, Request, impatiently
-from ._names import escape_name, path
-from ._reader import batches, check_end
-from ._tasks import keep
-from ._writer import BACKLOG_BYTES_MAX, InnerWriter
-from .errors import ClosedError, ConflictError, InvalidRequestError, MainstemError, NotFoundError, WriterFailedError
-
-__all__ = ["Resumable"]
+from .. import _times
+from .._client import Mainstem
+from .._connection import NO_RULES, Request, impatiently
+from .._names import escape_name, path
+from .._reader import batches, check_end
+from .._tasks import keep
+from .._writer import BACKLOG_BYTES_MAX, InnerWriter
+from ..errors import ClosedError, ConflictError, InvalidRequestError, MainstemError, NotFoundError, WriterFailedError
 
 Scope = MutableMapping[str, Any]
 Message = MutableMapping[str, Any]
