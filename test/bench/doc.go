@@ -6,7 +6,9 @@
 //	measure_test.go     measures one load on several servers in alternating rounds
 //	replicated_test.go  three nodes beside NATS and etcd; the module in load has the clients
 //	clusters_test.go    starts these clusters; delays_test.go slows down their links and disks
-//	steady_test.go      retention, idle streams and large databases; everything_test.go adds consumers and readers
+//	steady_test.go      retention, idle streams and large databases
+//	pipeline_test.go    the same with message IDs, a consumer group and live readers
+//	gzip_test.go        the price of a compressed read
 //	writeonce_test.go   the price of write-once storage
 //	paced_test.go       paced answers; writers_test.go has their writers, and redis_test.go their rival
 //	whole_test.go       the same answers with their start and their end

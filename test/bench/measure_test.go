@@ -69,6 +69,11 @@ func (s *series) addRun(t *testing.T, row row, start startFunc) {
 	if row.inMemory {
 		useMemory(t)
 	}
+	if row.slowFsync {
+		var fsync delay
+		fsync.set(volumeFsync)
+		delayFsyncs(t, &fsync)
+	}
 	server := start(t)
 	c := row.config
 	c.Label, c.Pids, c.Targets = s.server, server.pids, server.writes

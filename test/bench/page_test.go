@@ -134,9 +134,12 @@ var headlines = []struct {
 	value     int // index in the values of the row
 	rivals    []string
 }{
+	{"the pipeline: message IDs, an age limit, a consumer group and live readers", everythingOn, 0, []string{natsUndelayed}},
+	{"the pipeline with a 2 ms fsync and 64 writers", withSlowFsync, 0, []string{natsUndelayed}},
+	{"the pipeline with a stream per order", streamPerOrder, 0, []string{natsUndelayed}},
+	{"the pipeline with shared connections", sharedConnections, 0, []string{natsUndelayed}},
 	{"1 KiB, 10,000 streams at a size limit", "1 KiB, 10,000 streams at a size limit", 0, []string{natsUndelayed}},
 	{"1 KiB, 10,000 streams at an age limit", "1 KiB, 10,000 streams at an age limit", 0, []string{natsUndelayed}},
-	{"the same with message IDs, a consumer group and live readers", everythingOn, 0, nil},
 	{"4 KiB, 256 streams at a size limit", "4 KiB, 256 streams at a size limit", 0, []string{natsUndelayed}},
 	{"4 KiB, 256 streams, up to 3 GB", "4 KiB, 256 streams, up to 3 GB", 0, []string{natsUndelayed}},
 	{"4 KiB, first appends to 100,000 streams", "4 KiB, first appends to 100,000 streams", 0, []string{natsUndelayed}},
@@ -152,9 +155,10 @@ var headlines = []struct {
 	{"one node, median delay with 300 AI answers at once", "300 whole answers", 1, []string{redisAlways}},
 }
 
-// updateHeadlines returns the text of the README with those figures of its table that were measured.
+// updateHeadlines returns the text of the README with those figures of its table that were measured. A new line precedes
+// that of the next headline.
 func (p page) updateHeadlines(readme string) string {
-	for _, h := range headlines {
+	for i, h := range slices.Backward(headlines) {
 		r := rowNamed(h.row)
 		v := r.values[h.value]
 		var rivals []string
@@ -168,6 +172,10 @@ func (p page) updateHeadlines(readme string) string {
 			continue
 		}
 		line := tableLine([]string{h.load, number(own.median(v), v.unit), strings.Join(rivals, "; ")})
+		if !strings.Contains(readme, "| "+h.load+" |") && i+1 < len(headlines) {
+			next := "| " + headlines[i+1].load + " |"
+			readme = strings.Replace(readme, next, line+next, 1)
+		}
 		readme = regexp.MustCompile(`\| `+h.load+` \|.*\n`).ReplaceAllLiteralString(readme, line)
 	}
 	return readme
@@ -369,6 +377,10 @@ func TestPageShowsMediansAndRatios(t *testing.T) {
 	const first = "| one node, 16 writers | 2000 appends/s | Rust server: 4000 appends/s |\n"
 	if got := p.updateHeadlines("| one node, 16 writers | 5 | 6 |\n" + other); got != first+other {
 		t.Errorf("got the headlines\n%swant only a new first one", got)
+	}
+	const last = "| one node, median delay with 300 AI answers at once | 8 |  |\n"
+	if got := p.updateHeadlines(other + last); got != other+first+last {
+		t.Errorf("got the headlines\n%swant one more in the middle", got)
 	}
 }
 

@@ -36,6 +36,7 @@ type row struct {
 	once     bool // The load is slow, so the page has only one round of it.
 
 	inMemory    bool // The data directories of the servers are in memory.
+	slowFsync   bool // Each fsync of the servers waits for volumeFsync.
 	withRivals  bool // make bench-compare also measures the servers that are not Mainstem.
 	ownBaseline bool // The row has its own reference, so make bench-compare omits it.
 
@@ -53,6 +54,7 @@ type value struct {
 // sections returns all loads. Each server of a row adds about 4 s to each round.
 func sections() []section {
 	return []section{
+		pipelineSection(),
 		steadySection(),
 		growthSection(),
 		writeOnceSection(),
@@ -70,6 +72,7 @@ func sections() []section {
 		{title: "Catch-up reads", rows: readRows(),
 			text: "Each reader reads one stream from its start. Disk reads follow a restart with a cold page cache. For\n" +
 				"first reads, all streams are written concurrently, and one reader reads every fourth stream once."},
+		gzipSection(),
 		{title: "Live delivery", rows: liveRows(),
 			text: "Latency is measured from sending an append until a reader receives it. Unless stated otherwise, one\n" +
 				"stream fans out to all readers. In a cluster, clients use only followers."},

@@ -3,6 +3,7 @@ package bench
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -39,8 +40,8 @@ func starter(server, program string, args ...string) startFunc {
 		return func(t *testing.T) running { return startOne(t, program, args...) }
 	case delayedNodes, delayedWithKey:
 		return func(t *testing.T) running { return startDelayed(t, program, server == delayedWithKey) }
-	case inlineNodes:
-		return starter(threeNodes, program, "--inline-messages")
+	case nodesWithRule:
+		return func(t *testing.T) running { return startWithRule(t, program) }
 	case withTier:
 		return func(t *testing.T) running {
 			return startOne(t, program, "--tier-url", "file://"+tierFolder(t), "--tier-local-bytes", "1MiB")
@@ -59,10 +60,10 @@ type running struct {
 	rivalDirs []string // data directories of another server
 	sdk       string   // directory of the package that belongs to the program; empty for that of this checkout
 
-	// These are set for a cluster with delays.
-	delays    *delays
+	delays    *delays  // nil without any
 	token     string   // API key
 	loadFlags []string // for each run of the load generator
+	loadInput io.Reader
 
 	// atHalfTime is called when the measured half of a steady load begins.
 	atHalfTime func()
@@ -96,7 +97,7 @@ const (
 	redisAlways   = "Redis (always) with a relay"
 	redisEverysec = "Redis (everysec) with a relay"
 	natsUndelayed = "NATS, durable, three nodes"
-	inlineNodes   = "Mainstem, three nodes with inline messages"
+	nodesWithRule = "Mainstem, three nodes with a rule"
 	rust          = "Rust server"
 
 	// These have three nodes with delays.
@@ -118,7 +119,9 @@ func servers(dir string) map[string]startFunc {
 	starts := map[string]startFunc{
 		oneNode:       starter(oneNode, ""),
 		threeNodes:    starter(threeNodes, ""),
-		inlineNodes:   starter(inlineNodes, ""),
+		nodesWithRule: starter(nodesWithRule, ""),
+		plainReads:    startReads(false),
+		gzipReads:     startReads(true),
 		natsUndelayed: func(t *testing.T) running { return startNATS(t, running{}, syncAlways, 1) },
 		smallNode:     startSmall,
 		redisAlways:   func(t *testing.T) running { return startRedis(t, "always", dir) },

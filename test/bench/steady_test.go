@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -20,7 +21,7 @@ import (
 
 var leaderProfile = flag.String("leader-profile", "", "absolute path for a CPU profile of the leader, in the second half of a steady load or during a backlog")
 
-const steadyText = `**Plan with these figures.** They include retention, compactions and idle streams, which short runs never meet.
+const steadyText = `**Plan with these figures if you only append and read.** They include retention, compactions and idle streams, which short runs never meet.
 Three nodes share one disk, without added delays. Each of 256 writers sends JSON order events to random streams of its own,
 and waits for each acknowledgement. Throughput, latency and CPU time per append cover the **second half** of a run.
 The other columns cover all of it, and show the largest node.
@@ -28,8 +29,6 @@ The other columns cover all of it, and show the largest node.
 - **Size limits** add up to 100 MB, in a run of 60 s. NATS limits the number of messages per subject instead.
 - **The age limit** is 15 s, in a run of 60 s.
 - **First appends** write 0.9 GB to 100,000 empty streams, so nearly every append finds its stream idle.
-- **Everything on** has 10,000 streams with an age limit of 30 s, for 90 s. Each append has a message ID. Three Go workers share
-  a consumer of all streams, and 100 streams have an SSE reader. They run on the same cores, and must receive every message in order.
 - Each writer has one connection: plain HTTP/1.1 to Mainstem, and the official client to NATS, where a stream is a subject.
   One failed append invalidates a run. Afterwards, the client reads every 64th stream back from Mainstem.`
 
@@ -65,7 +64,6 @@ func steadySection() section {
 		atSizeLimit("1 KiB, 10,000 streams at a size limit", 1<<10, 10_000),
 		steadyRow("1 KiB, 10,000 streams at an age limit", bench.Config{Size: 1 << 10, Streams: 10_000, Duration: time.Minute},
 			"-retain-age=15s"),
-		everythingRow(),
 		atSizeLimit("4 KiB, 256 streams at a size limit", 4<<10, 256),
 		steadyRow("4 KiB, 256 streams, up to 3 GB", bench.Config{Size: 4 << 10, Streams: 256, Megabytes: 3000}),
 		steadyRow("4 KiB, first appends to 100,000 streams", bench.Config{Size: 4 << 10, Streams: 100_000, Megabytes: 900}),
@@ -88,7 +86,7 @@ func runSteady(t *testing.T, s running, c bench.Config, flags ...string) (*bench
 		readEvery, s.atHalfTime = 64, func() { profileLeader(t, s) }
 	}
 	stop := watchUsage(t, s)
-	r, err := runLoad(t, s, append([]string{"-steady", end, fmt.Sprint("-connections=", min(steadyWriters, c.Streams)),
+	r, err := runLoad(t, s, append([]string{"-steady", end, fmt.Sprint("-connections=", min(cmp.Or(c.Connections, steadyWriters), c.Streams)),
 		fmt.Sprint("-streams=", c.Streams), fmt.Sprint("-size=", c.Size), fmt.Sprint("-read-every=", readEvery)}, flags...)...)
 	usage := stop()
 	if err != nil {

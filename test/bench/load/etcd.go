@@ -37,7 +37,7 @@ func (c etcdClient) prepare(ctx context.Context) error {
 		return err
 	}
 	for n := range flag.NArg() {
-		other := dial(n).(etcdClient)
+		other := dial(n, false).(etcdClient)
 		defer other.Close()
 		if status, err := other.Status(ctx, other.Endpoints()[0]); err == nil && status.Header.MemberId == own.Leader {
 			_, err = other.MoveLeader(ctx, own.Header.MemberId)

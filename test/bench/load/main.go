@@ -1,9 +1,11 @@
 // Command load puts the same load on a cluster of Mainstem, NATS JetStream or etcd. It prints its figures as JSON when
 // the writers have finished, and then reads the data back. The figures are valid only if it exits with code 0.
-// With -steady, it also prints an empty object when the second half begins.
+// With -steady, it also prints an empty object when the second half begins. In a -pipeline of Mainstem, the caller runs the
+// consumer, and writes the writer, the number and the time of each handled message to the standard input.
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -31,12 +33,15 @@ var (
 	duration    = flag.Duration("duration", time.Hour, "length of the measurement")
 	messages    = flag.Int("messages", 0, "if not 0, stop after this many messages of each writer")
 	live        = flag.Bool("live", false, "give each stream a live reader, and measure the latency up to this reader")
-	ids         = flag.Bool("ids", false, "give each append to Mainstem a random message ID")
+	ids         = flag.Bool("ids", false, "give each append to Mainstem or NATS a random message ID")
 	readEvery   = flag.Int("read-every", 1, "read back every nth stream, or none with 0")
 	steady      = flag.Bool("steady", false, "send order events to random streams, and measure the second half of the run")
 	total       = flag.Int("total", 0, "if not 0, stop after this many appends of all writers")
 	retainBytes = flag.Int("retain-bytes", 0, "size limit of each stream")
 	retainAge   = flag.Duration("retain-age", 0, "age limit of each stream")
+	isPipeline  = flag.Bool("pipeline", false, "add a consumer and live readers, and measure up to the handler; Mainstem needs a rule that creates streams")
+	life        = flag.Int("life", 0, "in a pipeline, the number of messages after which a new stream replaces a stream")
+	shared      = flag.Int("shared", 0, "if not 0, the appends of all connections share this many real ones")
 )
 
 const requestTimeout = 30 * time.Second
@@ -54,8 +59,8 @@ type client interface {
 	read(ctx context.Context, streams []int, got func([]byte)) error
 }
 
-// dial connects to one of the nodes, whose URLs are the arguments of the command.
-func dial(n int) client {
+// dial connects to one of the nodes, whose URLs are the arguments of the command. isLean selects the cheapest client for appends.
+func dial(n int, isLean bool) client {
 	node, err := url.Parse(flag.Arg(n % flag.NArg()))
 	check("parse the URL of a node", err)
 	switch node.Scheme {
@@ -64,7 +69,7 @@ func dial(n int) client {
 	case "etcd":
 		return dialEtcd(node.Host)
 	}
-	return dialMainstem(node.String())
+	return dialMainstem(node.String(), isLean)
 }
 
 func check(operation string, err error) {
@@ -81,34 +86,42 @@ func main() {
 	debug.SetGCPercent(400) // The servers need the CPU time.
 	ctx := context.Background()
 	if *prepare {
-		c := dial(flag.NArg() - 1)
+		c := dial(flag.NArg()-1, false)
 		check("prepare the cluster", retry(func() error { return c.prepare(ctx) }))
 		return
 	}
 	r := &run{writers: make([]writer, max(*streams, *connections))}
-	clients := make([]client, *connections)
-	inParallel(*connections, func(i int) {
-		clients[i] = dial(i)
-		for stream := i; stream < *streams; stream += *connections {
-			check("create a stream", clients[i].create(ctx, stream))
+	clients := make([]client, cmp.Or(*shared, *connections))
+	inParallel(len(clients), func(i int) {
+		clients[i] = dial(i, *steady)
+		for stream := i; stream < *streams; stream += len(clients) {
+			if !*isPipeline || stream%followEvery == 0 {
+				check("create a stream", clients[i].create(ctx, stream))
+			}
 		}
 	})
+	if *isPipeline {
+		r.pipeline = startPipeline(ctx, r.record)
+	}
 	delivered := newTally(len(r.writers))
 	if *live {
 		inParallel(*streams, func(stream int) { // Nine streams cover all pairs of a writer's and a reader's node.
 			got := func(data []byte) { delivered.add(data, r.record) }
-			check("follow a stream", dial(stream/flag.NArg()).follow(ctx, stream, got))
+			check("follow a stream", dial(stream/flag.NArg(), false).follow(ctx, stream, got))
 		})
 	}
 	message(0, 0, time.Now()) // The first one prepares the events.
 	r.start = time.Now().Add(*warmup)
-	inParallel(*connections, func(i int) { r.write(ctx, clients[i], i) })
+	inParallel(*connections, func(i int) { r.write(ctx, clients[i%len(clients)], i) })
+	if *isPipeline {
+		check("check the pipeline", retry(func() error { return r.pipeline.compare(r.writers) }))
+	}
 	if *live {
 		check("check the live readers", retry(func() error { return delivered.compare(r.writers, 1) }))
 	}
 	check("print the figures", json.NewEncoder(os.Stdout).Encode(r.figures()))
 	if *readEvery > 0 {
-		c := dial(flag.NArg() - 1)
+		c := dial(flag.NArg()-1, *steady)
 		err := r.readBack(ctx, c)
 		if errors.Is(err, errOverLimit) {
 			err = retry(func() error { return r.readBack(ctx, c) })
@@ -135,9 +148,10 @@ func retry(f func() error) error {
 
 // run is one measurement. Writer w appends to stream w % streams, through connection w % connections.
 type run struct {
-	writers []writer
-	start   time.Time    // the end of the warm-up
-	begun   atomic.Int64 // appends
+	writers  []writer
+	pipeline *pipeline    // nil without -pipeline
+	start    time.Time    // the end of the warm-up
+	begun    atomic.Int64 // appends
 
 	mu         sync.Mutex // guards the fields below
 	results    []result
@@ -158,13 +172,17 @@ func (r *run) write(ctx context.Context, c client, connection int) {
 			return
 		}
 		limited, cancel := context.WithTimeout(ctx, requestTimeout)
-		err := c.append(limited, i%*streams, message(i, w.sent, sent))
+		if *isPipeline {
+			r.pipeline.awaitRoom(limited)
+			sent = time.Now()
+		}
+		err := c.append(limited, streamOf(i, w.sent), message(i, w.sent, sent))
 		cancel()
 		if err != nil {
 			log.Printf("append message %d of writer %d: %v", w.sent, i, err)
 			w.failed = append(w.failed, w.sent)
 			time.Sleep(time.Second)
-		} else if !*live {
+		} else if !*live && !*isPipeline {
 			r.record(sent)
 		}
 		w.sent, w.lastSent = w.sent+1, sent

@@ -10,6 +10,7 @@ import (
 	"io"
 	"log"
 	"net/http"
+	"os"
 )
 
 // mainstemClient sends one plain HTTP request for each append.
@@ -18,8 +19,10 @@ type mainstemClient struct {
 	transport http.RoundTripper
 }
 
-func dialMainstem(base string) client {
-	if *steady {
+func dialMainstem(base string, isLean bool) client {
+	if isLean && *shared > 0 {
+		return newBatchingClient(mainstemClient{base, &connection{}})
+	} else if isLean {
 		return mainstemClient{base, &connection{}}
 	}
 	// With a buffer that fits the whole request, an append takes one write.
@@ -42,7 +45,7 @@ func (c mainstemClient) append(ctx context.Context, stream int, message []byte) 
 }
 
 func (c mainstemClient) follow(ctx context.Context, stream int, got func([]byte)) error {
-	res, err := c.open(ctx, http.MethodGet, stream, "?offset=-1&live=sse", nil)
+	res, err := c.open(c.newRequest(ctx, http.MethodGet, c.urlOf(stream)+"?offset=-1&live=sse", nil))
 	if err != nil {
 		return err
 	}
@@ -54,6 +57,19 @@ func (c mainstemClient) follow(ctx context.Context, stream int, got func([]byte)
 			got(lines.Bytes())
 		}
 		log.Printf("the live read of stream %d has ended: %v", stream, lines.Err())
+	}()
+	return nil
+}
+
+// consume receives the reports of the caller's workers.
+func (c mainstemClient) consume(_ context.Context, handle func(head)) error {
+	go func() {
+		for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+			var h head
+			_, err := fmt.Sscan(lines.Text(), &h.Writer, &h.Number, &h.SentAt)
+			check("read the report of a worker", err)
+			handle(h)
+		}
 	}()
 	return nil
 }
@@ -77,22 +93,12 @@ func (c mainstemClient) read(ctx context.Context, streams []int, got func([]byte
 	return nil
 }
 
-func (c mainstemClient) do(ctx context.Context, method string, stream int, query string, body []byte) (http.Header, []byte, error) {
-	res, err := c.open(ctx, method, stream, query, body)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer res.Body.Close()
-	data, err := io.ReadAll(res.Body)
-	return res.Header, data, err
-}
+func nameOf(stream int) string { return fmt.Sprint("orders/", stream) }
 
-func (c mainstemClient) open(ctx context.Context, method string, stream int, query string, body []byte) (*http.Response, error) {
-	req, err := http.NewRequestWithContext(ctx, method, fmt.Sprint(c.base, "/orders/", stream, query), bytes.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	req.Header.Set("Content-Type", "application/json")
+func (c mainstemClient) urlOf(stream int) string { return c.base + "/" + nameOf(stream) }
+
+func (c mainstemClient) do(ctx context.Context, method string, stream int, query string, body []byte) (http.Header, []byte, error) {
+	req := c.newRequest(ctx, method, c.urlOf(stream)+query, body)
 	if *ids && method == http.MethodPost {
 		req.Header.Set("Stream-Message-Id", rand.Text())
 	}
@@ -102,9 +108,30 @@ func (c mainstemClient) open(ctx context.Context, method string, stream int, que
 	if *retainAge > 0 && method == http.MethodPut {
 		req.Header.Set("Stream-Retention-Age", fmt.Sprint(retainAge.Seconds()))
 	}
+	return c.exchange(req)
+}
+
+func (c mainstemClient) newRequest(ctx context.Context, method, url string, body []byte) *http.Request {
+	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(body))
+	check("build a request", err)
+	req.Header.Set("Content-Type", "application/json")
 	if *token != "" {
 		req.Header.Set("Authorization", "Bearer "+*token)
 	}
+	return req
+}
+
+func (c mainstemClient) exchange(req *http.Request) (http.Header, []byte, error) {
+	res, err := c.open(req)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer res.Body.Close()
+	data, err := io.ReadAll(res.Body)
+	return res.Header, data, err
+}
+
+func (c mainstemClient) open(req *http.Request) (*http.Response, error) {
 	res, err := c.transport.RoundTrip(req)
 	if err != nil || res.StatusCode < http.StatusMultipleChoices {
 		return res, err

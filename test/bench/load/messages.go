@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -91,18 +92,29 @@ func newTally(writers int) *tally { return &tally{numbers: make([][]int, writers
 func (t *tally) add(data []byte, each func(sent time.Time)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for {
-		at := bytes.Index(data, []byte(messageStart))
-		if at < 0 {
-			return
-		}
-		writer, number, sent, ok := parse(data[at:])
-		if !ok || writer >= len(t.numbers) {
-			t.damage = fmt.Errorf("damaged message %.80q", data[at:])
+	err := eachMessage(data, func(writer, number int, sent time.Time) {
+		if writer >= len(t.numbers) {
+			t.damage = fmt.Errorf("a message has the unknown writer %d", writer)
 			return
 		}
 		t.numbers[writer] = append(t.numbers[writer], number)
 		each(sent)
+	})
+	t.damage = cmp.Or(t.damage, err)
+}
+
+// eachMessage visits the messages in data, up to the first damaged one.
+func eachMessage(data []byte, visit func(writer, number int, sent time.Time)) error {
+	for {
+		at := bytes.Index(data, []byte(messageStart))
+		if at < 0 {
+			return nil
+		}
+		writer, number, sent, ok := parse(data[at:])
+		if !ok {
+			return fmt.Errorf("damaged message %.80q", data[at:])
+		}
+		visit(writer, number, sent)
 		data = data[at+*size:]
 	}
 }

@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
+	"errors"
 	"flag"
 	"fmt"
 	"time"
@@ -27,13 +29,19 @@ func dialNATS(addr string) client {
 func shardName(shard int) string { return fmt.Sprint("orders", shard) }
 
 func shardConfig(shard int) jetstream.StreamConfig {
-	return jetstream.StreamConfig{Name: shardName(shard), Subjects: []string{shardName(shard) + ".*"}, Replicas: flag.NArg()}
+	return jetstream.StreamConfig{Name: shardName(shard), Subjects: []string{shardName(shard) + ".>"}, Replicas: flag.NArg()}
 }
 
 // shardOf spreads the writers of each node over all shards.
 func shardOf(stream int) string { return shardName(stream / flag.NArg() % *natsStreams) }
 
-func subjectOf(stream int) string { return fmt.Sprint(shardOf(stream), ".", stream) }
+// subjectOf also names the worker in a pipeline.
+func subjectOf(stream int) string {
+	if *isPipeline {
+		return fmt.Sprint(shardOf(stream), ".", stream%flag.NArg(), ".", stream)
+	}
+	return fmt.Sprint(shardOf(stream), ".", stream)
+}
 
 // prepare creates the shards, and spreads their leaders over the nodes n0, n1 and so on, beginning with the last.
 func (c natsClient) prepare(ctx context.Context) error {
@@ -69,6 +77,9 @@ func (c natsClient) create(ctx context.Context, stream int) error {
 	for shard := range *natsStreams {
 		config := shardConfig(shard)
 		config.MaxAge, config.MaxMsgsPerSubject = *retainAge, int64(*retainBytes / *size)
+		if *ids {
+			config.Duplicates = *retainAge // NATS allows no longer window.
+		}
 		if _, err := c.js.UpdateStream(ctx, config); err != nil {
 			return err
 		}
@@ -77,8 +88,36 @@ func (c natsClient) create(ctx context.Context, stream int) error {
 }
 
 func (c natsClient) append(ctx context.Context, stream int, message []byte) error {
-	_, err := c.js.Publish(ctx, subjectOf(stream), message)
+	var options []jetstream.PublishOpt
+	if *ids {
+		options = append(options, jetstream.WithMsgID(rand.Text()))
+	}
+	ack, err := c.js.Publish(ctx, subjectOf(stream), message, options...)
+	if err == nil && ack.Duplicate {
+		return errors.New("a new ID counts as a duplicate")
+	}
 	return err
+}
+
+// consume serves only the first shard.
+func (c natsClient) consume(ctx context.Context, handle func(head)) error {
+	for worker := range flag.NArg() {
+		consumer, err := dial(worker, false).(natsClient).js.CreateConsumer(ctx, shardName(0), jetstream.ConsumerConfig{
+			Durable: fmt.Sprint("worker", worker), FilterSubject: fmt.Sprint(shardName(0), ".", worker, ".*"),
+			AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: backlogMax,
+		})
+		if err != nil {
+			return err
+		}
+		_, err = consumer.Consume(func(m jetstream.Msg) {
+			handle(decodeHead(m.Data()))
+			_ = m.Ack() // A lost ack causes a repetition.
+		}, jetstream.PullMaxMessages(1000), jetstream.PullHeartbeat(time.Second)) // A missing heartbeat repeats a lost request.
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (c natsClient) follow(ctx context.Context, stream int, got func([]byte)) error {

@@ -1,0 +1,93 @@
+package bench
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"mainstem/cmd/mainstem/bench"
+)
+
+const gzipText = `Browsers and the client libraries ask for gzip, but the other sections read without it. Here, four readers in Go each read a stream of 16 MB
+with order events from one node, again and again. The CPU times are for 1 MB of messages.`
+
+const (
+	plainReads = "Mainstem without compression"
+	gzipReads  = "Mainstem with gzip"
+)
+
+func gzipSection() section {
+	return section{title: "Compressed reads", text: gzipText, variants: true, columns: true, rows: []row{{
+		name: "catch-up read", servers: []string{plainReads, gzipReads}, ownBaseline: true,
+		config: bench.Config{Size: 1 << 10, Streams: 4, Megabytes: 64, Duration: measured},
+		values: []value{figure(throughput.name, "MB/s"), figure(serverCPU, "µs"), figure(applicationCPU, "µs")},
+		run:    func(_ *testing.T, s running, c bench.Config) (*bench.Result, error) { return s.run(c) },
+	}}}
+}
+
+func startReads(withGzip bool) startFunc {
+	return func(t *testing.T) running {
+		s := startOne(t, "")
+		s.run = func(c bench.Config) (*bench.Result, error) { return runReads(t, s, c, withGzip) }
+		return s
+	}
+}
+
+func runReads(t *testing.T, s running, c bench.Config, withGzip bool) (*bench.Result, error) {
+	const writers = 16 // of each stream
+	each := c.Megabytes * 1e6 / c.Size / c.Streams / writers
+	r, err := runLoad(t, s, "-steady", "-read-every=0", fmt.Sprint("-streams=", c.Streams), fmt.Sprint("-size=", c.Size),
+		fmt.Sprint("-connections=", c.Streams*writers), fmt.Sprint("-messages=", each))
+	if err != nil || !r.OK {
+		return r, err
+	}
+	transport := &http.Transport{DisableCompression: !withGzip, MaxIdleConnsPerHost: c.Streams}
+	defer transport.CloseIdleConnections()
+	var readers errgroup.Group
+	var total atomic.Int64
+	began, nodeCPU, ownCPU := time.Now(), cpuTimeOf(s.pids), cpuTimeOf([]int{os.Getpid()})
+	for stream := range c.Streams {
+		readers.Go(func() error {
+			for time.Since(began) < c.Duration {
+				n, err := readWhole(t, transport, s.writes[0]+"/"+orderStream(stream))
+				if want := int64(each * writers * (c.Size + len(","))); err != nil || n != want {
+					return fmt.Errorf("got %d bytes, want %d: %w", n, want, err)
+				}
+				total.Add(n)
+			}
+			return nil
+		})
+	}
+	err = readers.Wait()
+	megabytes := float64(total.Load()) / 1e6
+	return &bench.Result{OK: true, Rates: map[string]float64{
+		throughput.name: megabytes / time.Since(began).Seconds(),
+		serverCPU:       float64((cpuTimeOf(s.pids) - nodeCPU).Microseconds()) / megabytes,
+		applicationCPU:  float64((cpuTimeOf([]int{os.Getpid()}) - ownCPU).Microseconds()) / megabytes,
+	}}, err
+}
+
+// readWhole returns the size of the messages of a JSON stream, each with a comma.
+func readWhole(t *testing.T, transport *http.Transport, url string) (size int64, err error) {
+	for offset, isUpToDate := "-1", false; !isUpToDate; {
+		req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, url+"?offset="+offset, nil)
+		res, err := transport.RoundTrip(req)
+		if err != nil {
+			return size, err
+		}
+		n, err := io.Copy(io.Discard, res.Body)
+		res.Body.Close()
+		if err != nil || res.StatusCode != http.StatusOK || res.Uncompressed == transport.DisableCompression {
+			return size, fmt.Errorf("got %s, with gzip: %v: %w", res.Status, res.Uncompressed, err)
+		}
+		size += n - int64(len("[")) // The last message has a bracket in place of its comma.
+		offset, isUpToDate = res.Header.Get("Stream-Next-Offset"), res.Header.Get("Stream-Up-To-Date") != ""
+	}
+	return size, nil
+}

@@ -1,0 +1,164 @@
+package bench
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"sync"
+	"testing"
+	"time"
+
+	"mainstem/client"
+	"mainstem/cmd/mainstem/bench"
+	"mainstem/test/harness"
+)
+
+var soakFor = flag.Duration("soak-for", 30*time.Minute, "length of the soak test with everything on")
+
+const pipelineText = `**Plan with these figures if you use consumers.** Each message has an ID, passes through a consumer group, and expires after 15 s.
+256 writers send order events of 1 KiB to 10,000 streams, as in the [steady state](#steady-state). Three workers share the streams, and 100 streams
+have a live reader. All clients are written in Go, and run on the same cores as the three nodes.
+
+Writers pause while 10,000 messages await the consumer, so the whole pipeline sustains the throughput. p99 is the time from the start of an append
+to its handler. Throughput, p99 and CPU time per message cover the second half of a run of 36 s. The consumer and the readers must receive
+every message once and in order.
+
+- **Mainstem** checks an API key, and remembers each ID for a day. A [rule](guides/rules.md) creates the streams. The workers call ´Consume´ with ´Shared´.
+- **NATS** has no credentials, and remembers an ID for 15 s. Each worker has a durable, replicated pull consumer for its third of the subjects,
+  because workers that share one would lose the order.
+- With **a stream per order,** a new stream replaces each one after five messages.
+- With **shared connections,** the writers use six instead of one each. Those of Mainstem send [batched appends](http-api.md#batched-appends).`
+
+const (
+	everythingOn      = "everything on"
+	withSlowFsync     = "a 2 ms fsync, 64 writers"
+	streamPerOrder    = "a stream per order"
+	sharedConnections = "shared connections"
+
+	pipelineAge = 15 * time.Second
+	// idBytes is the disk space of a message ID; see docs/guides/capacity.md.
+	idBytes = 50
+)
+
+var pipelineRate = figure(throughput.name, "messages/s")
+
+func pipelineSection() section {
+	slow := pipelineRow(withSlowFsync)
+	slow.slowFsync, slow.config.Connections = true, 64
+	shared := pipelineRow(sharedConnections, "-shared=6")
+	shared.ownBaseline = true // Releases before 0.8.0 have no ticket for all streams.
+	return section{title: "Pipeline", text: pipelineText, columns: true, leads: true, rows: []row{
+		pipelineRow(everythingOn), slow, pipelineRow(streamPerOrder, "-life=5"), shared,
+	}}
+}
+
+func pipelineRow(name string, flags ...string) row {
+	return row{name: name, servers: []string{nodesWithRule, natsUndelayed},
+		config: bench.Config{Size: 1 << 10, Streams: 10_000, Duration: 36 * time.Second},
+		values: []value{pipelineRate, loadP99, figure(busiestCPU, "µs"), nodeMemory, nodeDisk},
+		run: func(t *testing.T, s running, c bench.Config) (*bench.Result, error) {
+			return runPipeline(t, s, c, flags...)
+		}}
+}
+
+func startWithRule(t *testing.T, program string) running {
+	dir := t.TempDir()
+	rule := fmt.Sprintf("[[streams.rules]]\npattern = \"orders/*\"\ncreate_on_append = true\nretention_age = %q\n", pipelineAge)
+	token, entry := newKey(t, "read,append,create,subscribe", "orders/*")
+	s := startThree(t, program, "--config", writeFile(t, dir, "rule.toml", rule), "--auth-keys", writeFile(t, dir, "keys.toml", entry))
+	s.token = token
+	return s
+}
+
+func TestEverythingOnLevelsOff(t *testing.T) {
+	if !harness.Soak() {
+		t.Skip("takes half an hour; run make soak-everything")
+	}
+	const maxMemoryMiB = 512
+	load, nodes := pipelineRow(everythingOn), server{nodesWithRule, starter(nodesWithRule, "")}
+	peak := alternate(t, load, 1, nodes)[0]
+	if peak.problem != "" {
+		t.Fatal("the peak rate is unknown:", peak.problem)
+	}
+	rate := peak.median(throughput) / 2
+	load.config.Duration = *soakFor
+	r, err := runPipeline(t, nodes.start(t), load.config, fmt.Sprintf("-interval=%fs", steadyWriters/rate))
+	if err != nil || !r.OK {
+		t.Fatalf("got %+v, %v", r, err)
+	}
+	t.Log(load.describe(func(v value) float64 { return v.of(r) }))
+	if throughput.of(r) < 0.8*rate || nodeMemory.of(r) > maxMemoryMiB {
+		t.Errorf("want about %.0f appends/s, with at most %d MiB", rate, maxMemoryMiB)
+	}
+	r.Rates[ofThird(nodeDisk.name, 3)] -= r.Rates["appends"] / 3 * idBytes / 1e6 // The IDs outlast the test.
+	// Constant growth from zero would give a factor of 1.5. Latency is the noisiest.
+	for name, factor := range map[string]float64{nodeDisk.name: 1.2, nodeMemory.name: 1.2, loadP99.name: 1.4} {
+		first, second, last := r.Rates[ofThird(name, 1)], r.Rates[ofThird(name, 2)], r.Rates[ofThird(name, 3)]
+		t.Logf("%s in each third: %.0f, %.0f, %.0f", name, first, second, last)
+		if last == 0 || last > factor*max(first, second) {
+			t.Errorf("%s does not level off", name)
+		}
+	}
+}
+
+// runPipeline runs a steady load beside a consumer group and live readers. The load generator checks that they miss nothing.
+// Its module cannot import the client of this one, so the workers of Mainstem run here, and report to its input.
+func runPipeline(t *testing.T, s running, c bench.Config, flags ...string) (*bench.Result, error) {
+	if len(s.nodes) > 0 {
+		input, reports, err := os.Pipe()
+		if err != nil {
+			return nil, err
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		var group sync.WaitGroup
+		group.Go(func() { consumeAndReport(ctx, t, s, reports) })
+		defer group.Wait()
+		defer input.Close()
+		defer cancel()
+		s.loadInput = input
+	}
+	return runSteady(t, s, c, append([]string{"-pipeline", "-ids", "-read-every=0", fmt.Sprint("-retain-age=", pipelineAge)}, flags...)...)
+}
+
+// messageHead is the start of a message of the load generator.
+type messageHead struct {
+	Writer int   `json:"w"`
+	Number int   `json:"n"`
+	SentAt int64 `json:"t"`
+}
+
+// consumeAndReport runs a worker at each node until ctx ends, and writes a line for each handled message.
+func consumeAndReport(ctx context.Context, t *testing.T, s running, reports io.WriteCloser) {
+	defer reports.Close()
+	handled := make(chan messageHead, 1024)
+	handle := func(_ context.Context, h messageHead, _ client.MessageInfo) error {
+		handled <- h
+		return nil
+	}
+	var workers sync.WaitGroup
+	for _, url := range s.writes {
+		workers.Go(func() {
+			conn, err := client.New(client.Config{URL: url, Authorization: "Bearer " + s.token})
+			if err == nil {
+				err = cmp.Or(client.Consume(ctx, conn, "bench", "orders/*", handle, client.ConsumeOptions{Shared: true}), conn.Close())
+			}
+			if ctx.Err() == nil {
+				t.Error("a worker has ended:", err)
+			}
+		})
+	}
+	go func() {
+		workers.Wait()
+		close(handled)
+	}()
+	lines := bufio.NewWriter(reports)
+	for h := range handled {
+		if fmt.Fprintln(lines, h.Writer, h.Number, h.SentAt); len(handled) == 0 {
+			_ = lines.Flush() // The load generator reports missing messages.
+		}
+	}
+}
