@@ -36,6 +36,12 @@ func chunkKeyOf(s *stream.State, pos uint64, limit int) (key chunkKey, isLong bo
 	return key, s.End-pos >= cachedBytesMin
 }
 
+// withoutLimit returns the key of a chunk that is one append, and longer than the limit. Any lower limit gives the same chunk.
+func (k chunkKey) withoutLimit() chunkKey {
+	k.limit, k.tail = 0, 0
+	return k
+}
+
 type cachedChunk struct {
 	body [][]byte
 	memo stream.Memo // nil unless the chunk is one append that is longer than the limit
@@ -67,7 +73,10 @@ func (c *chunkCache) get(key chunkKey) (chunk *cachedChunk, readBefore bool) {
 	if chunk, ok := c.chunks.Get(key); ok {
 		return chunk, true
 	}
-	_, readBefore = c.readOnce.GetOrAdd(key, struct{}{}, lru.EntryBytes)
+	if chunk, ok := c.chunks.Get(key.withoutLimit()); ok && len(chunk.body[0]) > key.limit {
+		return chunk, true
+	}
+	_, readBefore = c.readOnce.GetOrAdd(key.withoutLimit(), struct{}{}, lru.EntryBytes)
 	return nil, readBefore
 }
 
@@ -81,7 +90,7 @@ func (c *chunkCache) add(key chunkKey, read *stream.Chunk) {
 	chunk, cost := &cachedChunk{body: read.Body, end: read.Next.Pos}, int64(n)
 	chunk.fromIndex, chunk.nextIndex = read.FromIndex, read.NextIndex
 	if n > key.limit { // The append has its own buffer. Live readers share its events.
-		chunk.memo, cost = new(atomic.Value), costWithMemo(n)
+		key, chunk.memo, cost = key.withoutLimit(), new(atomic.Value), costWithMemo(n)
 	} else { // The buffer is reused, and can be much larger than its data.
 		chunk.body = [][]byte{bytes.Join(read.Body, nil)}
 	}

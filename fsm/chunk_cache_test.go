@@ -146,3 +146,18 @@ func TestReaderThatCachesALargeAppendSharesItsMemo(t *testing.T) {
 		t.Fatalf("got the memos %p and %p, want the same one", second.Memo, third.Memo)
 	}
 }
+
+// The limit of a consumer follows the pace of its handler.
+func TestALargeAppendIsCachedForAllLowerLimits(t *testing.T) {
+	n, large := newNode(t), strings.Repeat("x", keptLimit)
+	n.must(create("s", large))
+	n.must(add("s", "y"))
+	n.read("s", stream.From{}, 1)
+	_, second := n.read("s", stream.From{}, 2)
+	if got, third := n.read("s", stream.From{}, keptLimit-1); got != large || &third.Body[0][0] != &second.Body[0][0] {
+		t.Fatalf("got %d bytes that are not the cached ones", len(got))
+	}
+	if got, _ := n.read("s", stream.From{}, keptLimit+1); got != large+"y" {
+		t.Fatalf("got %d bytes, want both appends", len(got))
+	}
+}

@@ -166,7 +166,7 @@ func (r *readRequest) writeChunk(chunk *stream.Chunk) error {
 			return problem.ResponseMemory
 		}
 		if r.query.indexes != nil {
-			r.query.indexes.cut(chunk)
+			r.query.indexes.cut(r.server.replica, chunk)
 		}
 		if k = uncoded; varies {
 			if k, compressed, err = r.compressChunk(chunk); err != nil {

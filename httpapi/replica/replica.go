@@ -45,13 +45,14 @@ type Replica struct {
 
 	ttlRenewals, leaseRenewals *renewals
 	writtenFolders             lru.Cache[stream.Name, *folderWrites]
+	bookmarks                  lru.Cache[bookmarkKey, []bookmark]
 }
 
 // New returns a Replica. Run must be called for the time in which it serves requests.
 func New(cfg Config) *Replica {
 	r := &Replica{cfg: cfg, metrics: newMetrics(cfg.Metrics)}
 	r.latestLogTime = r.LatestLogTime
-	r.writtenFolders.BytesMax = writtenFoldersBytesMax
+	r.writtenFolders.BytesMax, r.bookmarks.BytesMax = writtenFoldersBytesMax, bookmarksBytesMax
 	r.ttlRenewals = newRenewals(r.renewTTL, cfg.TTLRenewalInterval, cfg.Log)
 	r.leaseRenewals = newRenewals(r.renewLease, LeaseRenewalInterval, cfg.Log)
 	return r
