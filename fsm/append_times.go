@@ -10,6 +10,10 @@ const timeLookupsMax = 8
 func (m *Machine) AppendTimes(name stream.Name, from stream.Offset, count uint64, visit func(before uint64, at stream.Time)) error {
 	return m.search(name, func(q *search) error {
 		pos, err := startPosition(q.State, stream.FromOffset(from))
+		if a, ok := q.probes.find(q.State, pos); ok && err == nil && a.Start == pos && count <= a.messages { // see appendAt
+			visit(0, a.At)
+			return nil
+		}
 		var before, end uint64
 		visitRecord := func(r *stream.Record) bool {
 			r.EachAppendCount(func(a stream.AppendBounds, messages uint64) bool {

@@ -27,7 +27,7 @@ type committedSubscriptions struct {
 }
 
 func newCommittedSubscriptions() *committedSubscriptions {
-	return &committedSubscriptions{watches: groupWatches{byNumber: map[uint64]map[*groupWatch]struct{}{}}}
+	return &committedSubscriptions{watches: groupWatches{byNumber: map[uint64]watchedGroup{}}}
 }
 
 // load replaces the content with the state of the writer.
@@ -54,6 +54,7 @@ func (c *committedSubscriptions) publish(writer *subscriptionState) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.watches.notify(writer, c.byNumber) // The requests need c.mu to look, so they find the changes.
 	for number := range writer.changed {
 		if s := writer.byNumber[number]; s != nil {
 			c.put(s)
@@ -68,7 +69,6 @@ func (c *committedSubscriptions) publish(writer *subscriptionState) {
 	c.keys = writer.keys
 	c.wakesStarted += uint64(writer.wakesStarted)
 	c.leasesExpired += uint64(writer.leasesExpired)
-	c.watches.notify(writer)
 	clear(writer.changed)
 	clear(writer.changedWorkers)
 	writer.keysChanged, writer.wakesStarted, writer.leasesExpired = false, 0, 0

@@ -1,9 +1,6 @@
 package fsm
 
 import (
-	"sync"
-	"sync/atomic"
-
 	"mainstem/stream"
 	"mainstem/stream/subs"
 )
@@ -71,86 +68,9 @@ func (m *Machine) IndexAfterAppend(name stream.Name, index uint64) (next uint64,
 			next = index
 			return err
 		}
-		return q.eachAppend(pos, func(a numberedAppend) bool {
-			next = a.index.Number() + a.messages
-			return a.End <= pos
-		})
+		a, err := q.appendAt(pos)
+		next = a.index.Number() + a.messages
+		return err
 	})
 	return next, err
-}
-
-// groupWatches has the requests of workers on this node.
-type groupWatches struct {
-	mu       sync.Mutex // guards the following fields
-	byNumber map[uint64]map[*groupWatch]struct{}
-	hasEnded bool // a watch has ended since the last call of isUsed
-}
-
-type groupWatch struct {
-	worker        string
-	changed       chan struct{}
-	workerChanged atomic.Bool
-}
-
-// WatchGroup returns a channel that receives a value after each change of a subscription. workerChanged reports whether the record
-// of a worker can have changed since its last call. The caller calls stop once.
-func (m *Machine) WatchGroup(number uint64, worker string) (changed <-chan struct{}, workerChanged func() bool, stop func()) {
-	g, w := &m.subscriptions.watches, &groupWatch{worker: worker, changed: make(chan struct{}, 1)}
-	w.workerChanged.Store(true)
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.byNumber[number] == nil {
-		g.byNumber[number] = map[*groupWatch]struct{}{}
-	}
-	g.byNumber[number][w] = struct{}{}
-	return w.changed, func() bool { return w.workerChanged.Swap(false) }, func() {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		if delete(g.byNumber[number], w); len(g.byNumber[number]) == 0 {
-			delete(g.byNumber, number)
-		}
-		g.hasEnded = true
-	}
-}
-
-// isUsed also reports a worker that is between two requests.
-func (g *groupWatches) isUsed() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	isUsed := len(g.byNumber) > 0 || g.hasEnded
-	g.hasEnded = false
-	return isUsed
-}
-
-// notify reports the changes of a commit.
-func (g *groupWatches) notify(writer *subscriptionState) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for number := range writer.changed {
-		for w := range g.byNumber[number] {
-			_, isOwn := writer.changedWorkers[workerKey{number, w.worker}]
-			w.notify(isOwn)
-		}
-	}
-}
-
-// notifyAll reports that the database was replaced.
-func (g *groupWatches) notifyAll() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, watches := range g.byNumber {
-		for w := range watches {
-			w.notify(true)
-		}
-	}
-}
-
-func (w *groupWatch) notify(ofWorker bool) {
-	if ofWorker {
-		w.workerChanged.Store(true)
-	}
-	select {
-	case w.changed <- struct{}{}:
-	default:
-	}
 }

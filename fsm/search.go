@@ -200,14 +200,27 @@ func (q *search) numberedBoundary(pos uint64) (b boundary, err error) {
 	case pos == 0:
 		return boundary{0, stream.IndexOf(0)}, nil
 	}
-	err = q.eachAppend(pos, func(a numberedAppend) bool {
-		b = boundary{a.Start, a.index}
-		return a.End <= pos
-	})
-	if err == nil && b.pos+1 < pos {
+	a, err := q.appendAt(pos)
+	if err == nil && a.Start+1 < pos {
 		err = errInsideAppend
 	}
-	return b, err
+	return boundary{a.Start, a.index}, err
+}
+
+// appendAt returns the append that contains the byte after pos. It caches a large one, because a consumer asks for it
+// with each batch, and its header has an entry for each message.
+func (q *search) appendAt(pos uint64) (found numberedAppend, err error) {
+	if found, ok := q.probes.find(q.State, pos); ok {
+		return found, nil
+	}
+	err = q.eachAppend(pos, func(a numberedAppend) bool {
+		found = a
+		return a.End <= pos
+	})
+	if err == nil && found.End-found.Start >= probedBytesMin {
+		q.probes.add(q.State, found)
+	}
+	return found, err
 }
 
 // findLast returns the start of the appends that contain the last n messages before to, or else from.

@@ -46,6 +46,15 @@ func (c *probeCache) visitAround(s *stream.State, isReached, visit func(numbered
 	}
 }
 
+// find returns the known append that contains the byte after pos.
+func (c *probeCache) find(s *stream.State, pos uint64) (found numberedAppend, ok bool) {
+	c.visitAround(s, func(a numberedAppend) bool { return a.End > pos }, func(a numberedAppend) bool {
+		found, ok = a, a.Start <= pos && pos < a.End
+		return true
+	})
+	return found, ok
+}
+
 // add keeps an append of a long stream. If the stream has no room, it forgets each second append.
 func (c *probeCache) add(s *stream.State, a numberedAppend) {
 	if s.End-s.Earliest < probedBytesMin {

@@ -379,6 +379,32 @@ func TestASearchReadsFewRecords(t *testing.T) {
 	}
 }
 
+func TestTheBatchesOfALargeAppendReadItsHeaderOnce(t *testing.T) {
+	const messages = 50_000
+	w := &largeState{}
+	w.node = openNodeWith(t, storage.Config{Dir: "copy", FS: vfs.NewMem(), CountWork: w.count}, fsm.Config{})
+	w.level = stream.FeatureLevel
+	jsonOf := func(n int) stream.Payload {
+		return stream.Payload{Data: []byte(strings.Repeat("0,", n)), Messages: slices.Repeat([]uint32{2}, n)}
+	}
+	start := w.must(stream.Create{Name: "s", ContentType: "application/json", Body: jsonOf(3)}).Next
+	w.now++
+	w.must(stream.Append{Name: "s", ContentType: "application/json", Body: jsonOf(messages)})
+	for done := uint64(1); done < messages; done += 9_999 {
+		o, before, findErr := w.FindMessage("s", 3+done)
+		first, indexErr := w.IndexAt("s", start)
+		end, endErr := w.IndexAfterAppend("s", 3+done)
+		var at stream.Time
+		err := errors.Join(findErr, indexErr, endErr, w.AppendTimes("s", start, done, func(_ uint64, t stream.Time) { at = t }))
+		if err != nil || o != start || before != done || first != 3 || end != 3+messages || at != w.now {
+			t.Fatalf("after %d messages: got %v, %d, %d, %d, %d, %v", done, o, before, first, end, at, err)
+		}
+		if keys := w.takeWork().KeysRead; done > 1 && keys > 0 {
+			t.Fatalf("after %d messages: read %d keys", done, keys)
+		}
+	}
+}
+
 func TestASearchFindsTheStartOfALargeRecord(t *testing.T) {
 	n := newNode(t)
 	n.level = stream.FeatureLevel

@@ -27,7 +27,7 @@ func (n *testNode) EachLinkError(number uint64, visit func(stream.Name, string) 
 	return n.database().EachLinkError(number, visit)
 }
 
-func (n *testNode) WatchGroup(number uint64, worker string) (<-chan struct{}, func() bool, func()) {
+func (n *testNode) WatchGroup(number uint64, worker string) (<-chan struct{}, func() bool, func(subs.Demand), func()) {
 	return n.database().WatchGroup(number, worker)
 }
 

@@ -118,6 +118,80 @@ func TestFetchWritesNothingWhileIdleAndWakesOneWaiter(t *testing.T) {
 	})
 }
 
+// countingNode counts the looks at a subscription, and the searches for acknowledged messages.
+type countingNode struct {
+	*testNode
+	looks, searches atomic.Int64
+}
+
+func (n *countingNode) Subscription(id subs.ID) (*subs.Subscription, bool) {
+	n.looks.Add(1)
+	return n.testNode.Subscription(id)
+}
+
+func (n *countingNode) FindMessage(name stream.Name, index uint64) (stream.Offset, uint64, error) {
+	n.searches.Add(1)
+	return n.testNode.FindMessage(name, index)
+}
+
+func (g *testGroup) count(inlinesMessages bool) *countingNode {
+	n := &countingNode{testNode: g.n}
+	g.s = g.n.serve(httpapi.Config{InlineMessages: inlinesMessages, Subscriptions: n, Webhooks: &fakeWebhooks{}})
+	return n
+}
+
+func TestFetchWakesTheIdleWorkersOneAfterTheOther(t *testing.T) {
+	withGroup(t, fetchGroup, func(g *testGroup) {
+		const workers = 100
+		n, full := g.count(true), g.await("full", `"max_streams":0`) // It must not hold up the others.
+		var waiting []<-chan *fetched
+		for i := range workers {
+			waiting = append(waiting, g.await(fmt.Sprint(i)))
+		}
+		n.looks.Store(0)
+		g.write("a", "0")
+		g.ended(waiting[0]).has("a 0-1 [0]")
+		if looks := n.looks.Load(); looks > workers/4 {
+			t.Errorf("one message has caused %d looks at the subscription", looks)
+		}
+
+		g.post("pause", "{}")
+		g.write("b", "0")
+		g.write("c", "0")
+		g.post("resume", "{}")
+		synctest.Wait()
+		g.write("d", "0")
+		var got []string
+		for synctest.Wait(); len(got) < 3; {
+			i := slices.IndexFunc(waiting, func(w <-chan *fetched) bool { return len(w) > 0 })
+			g.equal(i >= 0, true)
+			got, waiting = append(got, (<-waiting[i]).parse().Streams[0].Stream), slices.Delete(waiting, i, i+1)
+		}
+		g.equal(slices.Sorted(slices.Values(got)), "[b c d]")
+
+		do(g.s, "DELETE", groupPath, "").want(t, 204)
+		for _, w := range append(waiting[1:], full) {
+			g.ended(w).want(t, 404)
+		}
+	})
+}
+
+func TestFetchNeedsNoSearchForTheEndOfABatch(t *testing.T) {
+	for _, isInline := range []bool{true, false} {
+		withGroup(t, fetchGroup, func(g *testGroup) {
+			n := g.count(isInline)
+			g.write("a", "0", "[1,2]")
+			a := g.fetch("w").parse().Streams[0]
+			g.write("a", "[3,4]")
+			g.fetch("w", acks(a.keptAt(0))).has()
+			a = g.fetch("w", acks(a.done())).parse().Streams[0]
+			g.equal([]any{a.Index, a.NextIndex, n.searches.Load()}, "[3 5 0]")
+			a = g.fetch("w", acks(a.ack(4, ""))).parse().Streams[0]
+			g.equal([]any{a.Index, a.NextIndex, n.searches.Load()}, "[4 5 1]")
+		})
+	}
+}
+
 func TestFetchEndsItsWait(t *testing.T) {
 	withGroup(t, fetchGroup, func(g *testGroup) {
 		g.write("a", "[0,1]")
@@ -267,9 +341,9 @@ type vanishingWorker struct {
 	reads atomic.Int64
 }
 
-func (n *vanishingWorker) WatchGroup(number uint64, worker string) (<-chan struct{}, func() bool, func()) {
-	changed, _, stop := n.testNode.WatchGroup(number, worker)
-	return changed, func() bool { return true }, stop
+func (n *vanishingWorker) WatchGroup(number uint64, worker string) (<-chan struct{}, func() bool, func(subs.Demand), func()) {
+	changed, _, enqueue, stop := n.testNode.WatchGroup(number, worker)
+	return changed, func() bool { return true }, enqueue, stop
 }
 
 func (n *vanishingWorker) Worker(number uint64, name string) (*subs.Worker, error) {

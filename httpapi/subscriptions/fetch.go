@@ -18,7 +18,7 @@ type Groups interface {
 	Worker(number uint64, name string) (*subs.Worker, error)
 	EachWorker(number uint64, visit func(*subs.Worker) bool) error
 	EachLinkError(number uint64, visit func(name stream.Name, text string) bool) error
-	WatchGroup(number uint64, worker string) (changed <-chan struct{}, workerChanged func() bool, stop func())
+	WatchGroup(number uint64, worker string) (changed <-chan struct{}, workerChanged func() bool, enqueue func(subs.Demand), stop func())
 	ReuseIterators() (stop func())
 	IndexAt(name stream.Name, o stream.Offset) (uint64, error)
 	IndexAfterAppend(name stream.Name, index uint64) (uint64, error)
@@ -51,6 +51,7 @@ type fetch struct {
 	turn          *turn
 	worker        *subs.Worker // in the local database
 	workerChanged func() bool
+	enqueue       func(subs.Demand)
 	yieldsSince   time.Time
 	yieldsFor     time.Duration
 }
@@ -79,9 +80,9 @@ func (a *API) fetch(c *request.Context, _ subs.ID) (err error) {
 
 // run returns when f.out is the response.
 func (f *fetch) run(wait time.Duration) (err error) {
-	changed, workerChanged, stop := f.Groups.WatchGroup(f.sub.Number, f.cmd.Worker)
+	changed, workerChanged, enqueue, stop := f.Groups.WatchGroup(f.sub.Number, f.cmd.Worker)
 	defer stop()
-	f.workerChanged, f.turn = workerChanged, f.turns.join(f.sub.Number)
+	f.workerChanged, f.enqueue, f.turn = workerChanged, enqueue, f.turns.join(f.sub.Number)
 	defer f.turns.leave(f.sub.Number)
 
 	f.cmd.HasYielded = wait < yieldTime && len(f.cmd.Acks) == 0 // Such a worker yields between its requests.
@@ -145,6 +146,7 @@ func (f *fetch) attempt() (isDone bool, pause time.Duration, err error) {
 		}
 	default:
 		f.out.IsPaused = sub.IsPaused()
+		f.enqueue(subs.DemandOf(f.worker, &f.cmd))
 		pause, err = f.leaseInTurn(sub)
 	}
 	if rejection, ok := err.(*subs.Rejection); ok && rejection.Code == subs.Fenced {

@@ -152,6 +152,10 @@ func (a *API) findCursors(acks []leaseAck, into []subs.LeaseAck, isCurrent bool)
 	defer a.Groups.ReuseIterators()()
 	for i := range into {
 		ack, failure := &into[i], ""
+		if to, ok := a.sent.find(ack.Token, *acks[i].NextIndex); ok && ack.Error == "" { // An error needs the check below.
+			ack.To = to
+			continue
+		}
 		to, done, err := a.Groups.FindMessage(ack.Stream, *acks[i].NextIndex)
 		switch {
 		case err == nil:

@@ -132,7 +132,7 @@ func (f *fetch) encode(q *fetchRequest) ([]byte, error) {
 		if b.Offset == "" {
 			body = append(body, `,"messages":[`...)
 			start := len(body)
-			body = appendMessages(body, chunk, g.Done, b.NextIndex-b.Index)
+			body = f.appendMessages(body, chunk, g.Done, b.NextIndex-b.Index)
 			room -= len(body) - start
 			body = append(body, ']')
 		}
@@ -176,8 +176,9 @@ func (f *fetch) batchOf(g *subs.Grant, chunk *stream.Chunk, count uint64, comple
 	b = batch{Stream: g.Stream, Lease: g.Token, Attempt: g.Attempts + 1, Crashes: g.Crashes, Trimmed: g.Trimmed,
 		KeyPrefix: string(g.Stream) + ":" + strconv.FormatUint(g.To.Incarnation, 10) + ":"}
 	var first, end, tail uint64
+	to := g.To
 	if chunk != nil {
-		first, end, tail = chunk.FromIndex.Number(), chunk.NextIndex.Number(), chunk.TailIndex.Number()
+		to, first, end, tail = chunk.Next, chunk.FromIndex.Number(), chunk.NextIndex.Number(), chunk.TailIndex.Number()
 	} else if first, end, tail, err = f.indexesOf(g); err != nil {
 		if b.Error = whyNoIndexes(err); b.Error != "" {
 			err = nil
@@ -186,6 +187,7 @@ func (f *fetch) batchOf(g *subs.Grant, chunk *stream.Chunk, count uint64, comple
 	} else if first < end {
 		b.Offset = g.From.String()
 	}
+	f.sent.put(leaseBounds{g.Token, g.From, to, first, end})
 	b.Index = first + g.Done
 	b.NextIndex = min(end, b.Index+count)
 	if completesAppend && b.NextIndex < end {
@@ -245,17 +247,11 @@ func (f *fetch) indexesOf(g *subs.Grant) (first, end, tail uint64, err error) {
 }
 
 // appendMessages appends count messages of a chunk after the first skip ones, and releases the chunk, which can be nil.
-func appendMessages(body []byte, chunk *stream.Chunk, skip, count uint64) []byte {
+func (f *fetch) appendMessages(body []byte, chunk *stream.Chunk, skip, count uint64) []byte {
 	if chunk == nil {
 		return body
 	}
-	takesRest := chunk.FromIndex.Add(skip+count) == chunk.NextIndex
-	for _, data := range chunk.Body {
-		n, found := stream.SkipMessages(data, skip)
-		if data, skip = data[n:], skip-found; !takesRest {
-			n, found = stream.SkipMessages(data, count)
-			data, count = data[:n], count-found
-		}
+	for _, data := range f.Replica.Messages(chunk, skip, count) {
 		body = append(body, data...)
 	}
 	if chunk.Release != nil {

@@ -95,6 +95,7 @@ type API struct {
 
 	growing growingUsers
 	turns   turns
+	sent    sentBounds
 }
 
 var errNoRoute = problem.NoRoute.Text("this path does not exist; use __ds/subscriptions/ID, a path below it, or __ds/jwks.json")
