@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"cmp"
 	"flag"
 	"os"
 	"path/filepath"
@@ -53,11 +52,18 @@ func TestBenchmarks(t *testing.T) {
 	}
 	t.Log(p.summary())
 	path := filepath.Join(harness.Root(t), "docs", "benchmarks.md")
-	rewrite(t, path, cmp.Or(*pagePath, path), p.update)
-	if *pagePath == "" {
-		readme := filepath.Join(harness.Root(t), "README.md")
-		rewrite(t, readme, readme, p.updateHeadlines)
+	if *pagePath != "" {
+		rewrite(t, path, *pagePath, p.update)
+		return
 	}
+	readme := filepath.Join(harness.Root(t), "README.md")
+	rewrite(t, readme, readme, p.updateHeadlines)
+	details := filepath.Join(harness.Root(t), "docs", "design", "benchmarks.md")
+	rewrite(t, details, details, func(text string) string {
+		text, p = p.updateDetails(text)
+		return text
+	})
+	rewrite(t, path, path, p.update)
 }
 
 // selectedSections returns the sections that the flag -sections names.

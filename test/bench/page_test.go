@@ -65,7 +65,21 @@ type page struct {
 
 // update returns the text of the page with a new introduction and the measured sections. Other sections stay.
 func (p page) update(text string) string {
-	parts := []string{fmt.Sprintf(introduction, measured)}
+	return p.updateBelow(fmt.Sprintf(introduction, measured), text)
+}
+
+// updateDetails returns the text of docs/design/benchmarks.md with the measured sections whose headings it has. rest has the others.
+func (p page) updateDetails(text string) (updated string, rest page) {
+	isDetail := func(s section) bool { return strings.Contains(text, "\n## "+s.title+"\n") }
+	rest = p
+	rest.sections = slices.DeleteFunc(slices.Clone(p.sections), isDetail)
+	p.sections = slices.DeleteFunc(slices.Clone(p.sections), func(s section) bool { return !isDetail(s) })
+	head, _, _ := strings.Cut(text, "\n## ")
+	return p.updateBelow(head, text), rest
+}
+
+func (p page) updateBelow(head, text string) string {
+	parts := []string{head}
 	for _, part := range strings.Split(text, "\n## ")[1:] {
 		if !strings.HasPrefix(part, "Method\n") {
 			parts = append(parts, part)
@@ -391,6 +405,15 @@ func TestVariantsAreComparedWithTheFirstOne(t *testing.T) {
 	got := wakesSection().table(map[string][]series{"one wake": {of(fewLinks, 200), of(manyLinks, 300)}})
 	if !strings.Contains(got, "| 200 µs | 0.00 ms |  |\n") || !strings.HasSuffix(got, "| 300 µs | 0.00 ms | 1.50 (1.50 to 1.50) |\n") {
 		t.Errorf("got\n%swant only the ratio 1.50, in the last line", got)
+	}
+}
+
+func TestASectionGoesToThePageThatHasItsHeading(t *testing.T) {
+	p := page{sections: []section{{title: "A"}, {title: "B", text: "New."}}, origin: "Today.", rounds: 3}
+	got, rest := p.updateDetails("# Details\n\n## B\n\nOld.\n\n## C\n\nKept.\n")
+	want := "# Details\n\n## B\n\nNew.\n\nToday. Rounds: 3.\n\n" + p.sections[1].table(nil) + "\n## C\n\nKept.\n"
+	if got != want || len(rest.sections) != 1 || rest.sections[0].title != "A" {
+		t.Errorf("got\n%s\nand the rest %v, want\n%s\nand only A", got, rest.sections, want)
 	}
 }
 

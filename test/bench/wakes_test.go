@@ -20,7 +20,7 @@ const (
 	manyLinks = "Mainstem with a million linked streams"
 )
 
-const wakesText = `A webhook [subscription](guides/subscriptions.md) with no backlog covers all streams on one node. Each message
+const wakesText = `A webhook [subscription](../guides/subscriptions.md) with no backlog covers all streams on one node. Each message
 goes to a random stream once the previous wake is acknowledged. Node CPU time covers the append, the wake and
 the acknowledgement. A wake lists all linked streams up to 1,000, and only the pending ones beyond that.`
 

@@ -23,7 +23,7 @@ Each answer has %d tokens. Two things differ:
 - **Requests carry the headers that Node.js ´fetch´ adds.** The node parses eight more lines per token, while
   Redis has no headers.
 
-Mainstem's p50 latency comes from waiting for a [group commit](guides/capacity.md#batching-and-tuning).
+Mainstem's p50 latency comes from waiting for a [group commit](../guides/capacity.md#batching-and-tuning).
 Its p99 comes from GC, and climbs quickly as the CPUs saturate. A single 150 ms pause delays 1 %% of the
 tokens, so p99 can vary twofold or more between rounds.`
 
