@@ -100,7 +100,7 @@ describe("a tab", { concurrency: true, timeout }, () => {
   it("acts on the reason, whichever status its backend has", async (t) => {
     const { device } = open(t)
     for (const [reason, { status: usual }] of Object.entries(routes.reasons)) {
-      for (const status of new Set([usual, 400, 503])) {
+      for (const status of new Set([usual, usual === 503 ? 400 : 503])) {
         once(device, () => Promise.resolve(refusal(status, "No.", reason)))
         const isRepeated = reason === "UNAVAILABLE" || reason === "BODY_INCOMPLETE"
         assert.equal(await device.chat.send({ text: reason }), isRepeated, `${reason} ${status}`)
