@@ -261,10 +261,10 @@ soak: ## list the long tests; docs/design/testing.md says which ones a change ne
 
 # go test runs one test at a time with -soak.
 soak = $(GO) test -count=1 -timeout 90m -v -p 1 $(1) -e2e -soak $(FLAGS)
-STEADY := '^Test(ExpiredRunsLeaveNothing|MessageIDsOutlastRetention|ErasesBesideASteadyLoad|AMemberReturnsFromTheLogAfterTenMinutes|TheLogFollowsAnAbsenceUnderRetention)$$'
+STEADY := '^Test(ExpiredRunsLeaveNothing|MessageIDsOutlastRetention|ErasesBesideASteadyLoad|AMemberReturnsFromTheLogAfterTenMinutes|TheLogFollowsAnAbsenceUnderRetention|WaitingTimersCostAnIdleNodeNothing)$$'
 soak-e2e: build npm-packages ##   the end-to-end tests with a backup of 1 GiB and a snapshot of 2 GiB (about 20 minutes)
 	$(call soak,$(addprefix ./,$(E2E)) -skip $(STEADY))
-soak-steady: build ##   a million runs that expire, two million message IDs, erases beside a steady load, and members that miss ten minutes or 2 GiB (about 40 minutes)
+soak-steady: build ##   a million runs that expire, a million timers, two million message IDs, erases beside a steady load, and members that miss ten minutes or 2 GiB (about 40 minutes)
 	$(call soak,./test -run $(STEADY))
 soak-everything: build ##   an age limit, message IDs, a consumer group and live readers at half the peak rate (about 35 minutes)
 	test/bench/setup.sh

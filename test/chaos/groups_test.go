@@ -36,7 +36,7 @@ func (c *clients) startGroup(round int) *groups.Load {
 // finishGroup waits until the group has handled all messages, and validates its history.
 func finishGroup(l *groups.Load) *validation {
 	r, v := l.Finish(harness.Limit(drainWithin)), newValidation()
-	v.leases, v.repeatedIDs = r.Leases, r.Duplicates
+	v.leases, v.timers, v.patternChanges, v.repeatedIDs = r.Leases, r.Timers, r.PatternChanges, r.Duplicates
 	for _, text := range r.Errors {
 		v.fail(faultGroup, "%s", text)
 	}

@@ -40,8 +40,9 @@ type validation struct {
 	registers  int // histories for Porcupine
 	undecided  int // of these, without a result in time
 
-	leases      int // of the consumer group
-	repeatedIDs int // messages that were dropped as duplicates
+	leases                 int // of the consumer group
+	timers, patternChanges int
+	repeatedIDs            int // messages that were dropped as duplicates
 
 	wrong    map[string]int
 	findings []string // the first few
@@ -77,6 +78,8 @@ func (v *validation) add(w *validation) {
 	v.registers += w.registers
 	v.undecided += w.undecided
 	v.leases += w.leases
+	v.timers += w.timers
+	v.patternChanges += w.patternChanges
 	v.repeatedIDs += w.repeatedIDs
 	if v.wrong == nil {
 		v.wrong = map[string]int{}
@@ -88,10 +91,11 @@ func (v *validation) add(w *validation) {
 
 func (v validation) String() string {
 	return fmt.Sprintf("%d operations; writes: %d acknowledged, %d rejected, %d unknown (%d of them stored); "+
-		"%d reads (%d up to date), %d live reads, %d registers (%d undecided); %d consumer leases, %d repeated message IDs; "+
+		"%d reads (%d up to date), %d live reads, %d registers (%d undecided); %d consumer leases, "+
+		"%d timers, %d pattern changes, %d repeated message IDs; "+
 		"lost %d, duplicated %d, reordered %d, live readers with a gap %d, other violations %d",
 		v.operations, v.acked, v.rejected, v.unknown, v.stored, v.reads, v.upToDate, v.liveReads, v.registers, v.undecided,
-		v.leases, v.repeatedIDs,
+		v.leases, v.timers, v.patternChanges, v.repeatedIDs,
 		v.wrong[faultLost], v.wrong[faultDuplicated], v.wrong[faultReordered], v.wrong[faultGap], v.others())
 }
 

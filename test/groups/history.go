@@ -4,8 +4,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 )
+
+// clockTolerance covers the error with which the nodes agree on the time.
+const clockTolerance = 20 * time.Millisecond
 
 // Report has the violations in a run, and counts that show what the run has exercised.
 type Report struct {
@@ -13,9 +17,13 @@ type Report struct {
 	Leases     int
 	Retries    int // leases that follow an error or an expiry
 	Duplicates int // messages that the cluster has dropped for their IDs
+
+	Timers         int // waits whose end was checked
+	PatternChanges int
 }
 
 type history struct {
+	folder  string         // of the streams that always match
 	fetches []fetch        // those of one worker are in order
 	stored  map[string]int // the number of acknowledged messages in each stream
 	report  Report
@@ -44,6 +52,8 @@ type ack struct {
 	NextIndex int    `json:"next_index"`
 	Error     string `json:"error,omitempty"`
 	Keep      bool   `json:"keep"`
+
+	RetryAfterMS int64 `json:"retry_after_ms,omitempty"`
 }
 
 type response struct {
@@ -67,6 +77,7 @@ type lease struct {
 	renewedAt  time.Time // when the worker sent the last request that the cluster confirmed the lease for
 	validUntil time.Time // the promised deadline
 	returnedAt time.Time // when the worker first gave the lease back, if it did
+	dueAt      time.Time // the end of the wait that the cluster has confirmed, if there is one
 	handled    int       // the highest index that the worker has acknowledged
 	confirmed  int       // the highest one that it acknowledged while the lease was certainly valid
 }
@@ -86,6 +97,9 @@ func (h *history) check() Report {
 	}
 	h.report.Leases = len(leases)
 	for stream, stored := range h.stored {
+		if !strings.HasPrefix(stream, h.folder) {
+			continue
+		}
 		if handled := h.checkStream(byStream[stream]); handled < stored {
 			h.report.errorf("%s has %d messages, but only %d were delivered", stream, stored, handled)
 		}
@@ -138,6 +152,10 @@ func (h *history) checkStream(leases []*lease) (handled int) {
 			h.report.errorf("%v was not fenced by %v", before, l)
 		case l.grant.isTimed && at.Before(before.validUntil) && (before.returnedAt.IsZero() || at.Before(before.returnedAt)):
 			h.report.errorf("%v overlaps %v, which was valid for another %v", l, before, before.validUntil.Sub(at))
+		case l.grant.isTimed && at.Add(clockTolerance).Before(before.dueAt):
+			h.report.errorf("%v began %v before the timer of %v", l, before.dueAt.Sub(at), before)
+		case !before.dueAt.IsZero():
+			h.report.Timers++
 		}
 	}
 	return handled
@@ -155,6 +173,9 @@ func (l *lease) acknowledge(f *fetch, a ack) {
 		l.renew(f)
 	case f.isTimed && f.answeredAt.Before(l.validUntil):
 		l.confirmed = a.NextIndex
+		if a.RetryAfterMS > 0 {
+			l.dueAt = l.returnedAt.Add(time.Duration(a.RetryAfterMS) * time.Millisecond)
+		}
 	}
 }
 

@@ -2,7 +2,8 @@
 // they saw. The simulation and the chaos tests share it, so it uses only the HTTP API.
 //
 // Two writers race to append the numbers 0, 1, 2 … to each stream, with each number as its own message ID. Every
-// message must therefore equal its index, whichever requests were lost or repeated.
+// message must therefore equal its index, whichever requests were lost or repeated. Meanwhile, the workers set
+// timers, and an operator changes the patterns.
 package groups
 
 import (
@@ -57,11 +58,15 @@ type Load struct {
 func Start(cfg Config) *Load {
 	writing, stopWriters := context.WithCancel(context.Background())
 	working, stopWorkers := context.WithCancel(context.Background())
-	l := &Load{cfg: cfg, stopWriters: stopWriters, stopWorkers: stopWorkers, history: history{stored: map[string]int{}}}
+	l := &Load{cfg: cfg, stopWriters: stopWriters, stopWorkers: stopWorkers, history: history{folder: cfg.Name + "/", stored: map[string]int{}}}
 	for i := range 2 * streamCount {
 		l.writers.Go(func() { l.newClient(i).write(writing, fmt.Sprintf("%s/%d", cfg.Name, i/2)) })
 	}
 	l.writers.Go(func() { l.newClient(99).writeAndTrim(writing, cfg.Name+"-trimmed") })
+	for i := range 2 {
+		l.writers.Go(func() { l.newClient(97+i).write(writing, fmt.Sprintf("%s/%d", l.outerFolder(), i)) })
+	}
+	l.writers.Go(func() { l.newClient(96).changePatterns(writing) })
 	for i := range workerCount {
 		l.workers.Go(func() { (&worker{client: l.newClient(100 + i)}).run(working, writing) })
 	}
@@ -75,7 +80,8 @@ func (l *Load) Finish(timeout time.Duration) Report {
 	c := l.newClient(200)
 	for hasBegun := false; !hasBegun && c.pause(ctx, l.cfg.Pause); { // Even the shortest run must test something.
 		l.record(func(h *history) {
-			hasBegun = h.report.Duplicates > 0 && slices.ContainsFunc(h.fetches, func(f fetch) bool { return len(f.Streams) > 0 })
+			hasBegun = h.report.Duplicates > 0 && h.report.PatternChanges > 0 &&
+				slices.ContainsFunc(h.fetches, func(f fetch) bool { return len(f.Streams) > 0 })
 		})
 	}
 	l.stopWriters()
@@ -85,7 +91,7 @@ func (l *Load) Finish(timeout time.Duration) Report {
 		if !ok {
 			l.errorf("the workers did not drain the backlog within %v", timeout)
 		}
-		if !ok || !strings.Contains(reply.Body, `"pending_streams"`) {
+		if !ok || !strings.Contains(reply.Body, `"pending_streams"`) && !strings.Contains(reply.Body, `"waiting_streams"`) {
 			break
 		}
 	}

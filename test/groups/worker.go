@@ -18,10 +18,8 @@ type worker struct {
 
 // run works until ctx ends. Until unreliable ends, the worker also fails, freezes, crashes and loses responses.
 func (w *worker) run(ctx, unreliable context.Context) {
-	const config = `{"type":"fetch","pattern":"%s/*","from":"start","lease_ttl_ms":%d}`
-	w.retry(ctx, http.MethodPut, w.subscription(), nil, fmt.Sprintf(config, w.cfg.Name, leasePeriod.Milliseconds()))
 	oneIn := func(n int) bool { return unreliable.Err() == nil && w.random.IntN(n) == 0 }
-	w.restart()
+	w.restart(ctx)
 	for w.pause(ctx, w.cfg.Pause) {
 		res, ok := w.fetch()
 		if !ok || oneIn(20) {
@@ -41,6 +39,8 @@ func (w *worker) run(ctx, unreliable context.Context) {
 				a.NextIndex = b.Index + w.random.IntN(done)
 				if !a.Keep && b.Attempt == 1 && oneIn(3) {
 					a.Error = "the handler has failed"
+				} else if !a.Keep && oneIn(2) {
+					a.Error, a.RetryAfterMS = "later", 100+w.random.Int64N(8*w.cfg.Pause.Milliseconds())
 				}
 			}
 			acks = append(acks, a)
@@ -51,7 +51,7 @@ func (w *worker) run(ctx, unreliable context.Context) {
 		case oneIn(30):
 			w.pause(unreliable, 3*leasePeriod)
 		case oneIn(60):
-			w.restart()
+			w.restart(ctx)
 		}
 	}
 	w.request.Acks, w.request.Stop = nil, true
@@ -59,7 +59,9 @@ func (w *worker) run(ctx, unreliable context.Context) {
 }
 
 // restart forgets all leases, as a new process does.
-func (w *worker) restart() {
+func (w *worker) restart(ctx context.Context) {
+	const config = `{"type":"fetch","pattern":"%s/*","from":"start","lease_ttl_ms":%d}`
+	w.retry(ctx, http.MethodPut, w.subscription(), nil, fmt.Sprintf(config, w.cfg.Name, leasePeriod.Milliseconds()))
 	w.request = request{Worker: fmt.Sprintf("worker/%x", w.random.Uint64()), MaxStreams: 2, MaxMessages: 20, WaitMS: 300}
 }
 

@@ -44,17 +44,20 @@ func finishGroup(l *groups.Load, h *History) map[string]int {
 	for _, text := range r.Errors {
 		h.Errorf("%s", text)
 	}
-	return map[string]int{"consumer retries": r.Retries, "repeated message IDs": r.Duplicates}
+	return map[string]int{"consumer retries": r.Retries, "repeated message IDs": r.Duplicates, "timers": r.Timers, "pattern changes": r.PatternChanges}
 }
 
 func TestConsumerMutantsAreDetected(t *testing.T) {
 	type submit = func(stream.Command) (stream.Result, error)
+	isWait := func(a subs.LeaseAck) bool { return a.RetryAfter > 0 }
 	changeAcks := func(change func(*subs.LeaseAck)) func(stream.Command, submit) (stream.Result, error) {
 		return func(c stream.Command, next submit) (stream.Result, error) {
 			wrapped, _ := c.(stream.SubscriptionCommand)
 			decoded, _ := subs.DecodeCommand(wrapped.Encoded)
-			if f, ok := decoded.(subs.Fetch); ok && len(f.Acks) > 0 && f.Seq%2 == 0 {
-				change(&f.Acks[0])
+			if f, ok := decoded.(subs.Fetch); ok && (f.Seq%2 == 0 || slices.ContainsFunc(f.Acks, isWait)) {
+				for i := range f.Acks {
+					change(&f.Acks[i])
+				}
 				c = subs.Wrap(f)
 			}
 			return next(c)
@@ -63,6 +66,7 @@ func TestConsumerMutantsAreDetected(t *testing.T) {
 	for want, mutant := range map[string]func(stream.Command, submit) (stream.Result, error){
 		"repeats acknowledged messages": changeAcks(func(a *subs.LeaseAck) { a.To, a.Done = stream.Offset{}, 0 }),
 		"overlaps":                      changeAcks(func(a *subs.LeaseAck) { a.Keep = false }),
+		"before the timer":              changeAcks(func(a *subs.LeaseAck) { a.RetryAfter = min(a.RetryAfter, subs.RetryAfterMin) }),
 		"lost or duplicated": func(c stream.Command, next submit) (stream.Result, error) {
 			if a, ok := c.(stream.Append); ok && len(a.IDs) == 1 {
 				a.IDs = nil
