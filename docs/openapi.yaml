@@ -178,8 +178,12 @@ paths:
           schema: {type: string}
         - name: Stream-Ticket
           in: header
-          description: Requests a ticket for POST /v1/appends. Needs a body, and Producer-Id or a message ID.
+          description: Requests tickets for POST /v1/appends. That for one stream needs a body, and Producer-Id or a message ID.
           schema: {type: string, enum: [new]}
+        - name: Stream-Create
+          in: header
+          description: Creates a missing stream, optionally with a TTL in seconds. Needs the scope `create`. After 404, send a PUT.
+          schema: {type: string, pattern: '^(true|ttl=[0-9]+)$'}
         - name: Stream-Timing
           in: header
           description: Requests Server-Timing.
@@ -208,6 +212,7 @@ paths:
           description: The append of a producer is stored.
           headers:
             Stream-Ticket: {$ref: '#/components/headers/Stream-Ticket'}
+            Stream-Direct: {$ref: '#/components/headers/Stream-Direct'}
             Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
             Stream-Next-Index: {$ref: '#/components/headers/Stream-Next-Index'}
             Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
@@ -222,6 +227,7 @@ paths:
               description: For each message ID, `true` if it was a duplicate and `false` if not, with commas between them.
               schema: {type: string}
             Stream-Ticket: {$ref: '#/components/headers/Stream-Ticket'}
+            Stream-Direct: {$ref: '#/components/headers/Stream-Direct'}
             Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
             Stream-Next-Index: {$ref: '#/components/headers/Stream-Next-Index'}
             Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
@@ -2183,6 +2189,10 @@ components:
     Stream-Ticket:
       description: Permits a part of POST /v1/appends for 10 seconds, or after a read, a part of POST /v1/reads for a minute.
       schema: {type: string}
+    Stream-Direct:
+      description: The port of the node, a space, and a ticket for appends to all streams. Use it only if you have dialled this
+        port with your own credential, and Connection is `keep-alive, Stream-Direct`.
+      schema: {type: string}
     Server-Timing:
       description: The duration of each stage, for Stream-Timing.
       schema: {type: string}
@@ -2351,21 +2361,24 @@ components:
       required: [stream, ticket, body]
       properties:
         stream: {type: string, description: 'The name, with the escapes of a path.'}
-        ticket: {type: string, description: Stream-Ticket of a single append of this producer to this stream.}
+        ticket: {type: string, description: 'Stream-Ticket of a single append of this producer to this stream, or a direct ticket.'}
         producer_id: {type: string}
         producer_epoch: {type: integer, format: int64, minimum: 0}
         producer_seq: {type: integer, format: int64, minimum: 0}
-        message_ids: {type: string, description: 'As Stream-Message-Ids. Without it, the three producer fields are required.'}
+        message_id: {type: string, description: As Stream-Message-Id.}
+        message_ids: {type: string, description: 'As Stream-Message-Ids. Without IDs or a direct ticket, the three producer fields are required.'}
         incarnation: {type: string, description: As Stream-Incarnation.}
         content_type: {type: string, description: 'The type of the stream, if it is not application/json.'}
         labels: {type: string, description: As Stream-Labels.}
+        create: {type: string, description: As Stream-Create. Needs a direct ticket.}
+        rules: {type: string, enum: [none], description: 'As Stream-Rules. Without a direct ticket, rules never apply.'}
         body: {type: string, minLength: 1, description: The body of the single append.}
     AppendResult:
       description: The response that the part would get as a single append.
       type: object
       required: [status]
       properties:
-        status: {type: integer, format: int64, description: '200 if the part is stored, and 204 for a repetition or with message IDs.'}
+        status: {type: integer, format: int64, description: '200 if the part of a producer is stored, and 204 for its repetition or without a producer.'}
         duplicate: {type: string, description: As Stream-Duplicate.}
         next_offset: {$ref: '#/components/schemas/Offset'}
         next_index: {type: integer, format: int64}

@@ -80,6 +80,9 @@ func (s *Server) append(c *request.Context) error {
 	if err != nil {
 		return err
 	}
+	if a.wantsTicket && s.isDirect(c) {
+		s.setDirectTicket(c)
+	}
 	result.addTo(c.Lines())
 	c.WriteEmpty(result.status)
 	return nil
@@ -136,7 +139,29 @@ func (s *Server) parseAppend(c *request.Context, a *appendRequest) (err error) {
 	if values := h[header.TimingField]; len(values) == 1 && strings.EqualFold(values[0], "true") {
 		a.by.Timing = serverTiming(c.Response().Header())
 	}
-	a.by.IgnoresRules, err = ignoresRules(h)
+	if a.by.IgnoresRules, err = ignoresRules(h); err != nil {
+		return err
+	}
+	value, ok, err := h.Single(header.CreateField)
+	if !ok {
+		return err
+	}
+	return s.parseCreation(c, value, &a.by)
+}
+
+// parseCreation applies the value of Stream-Create.
+func (s *Server) parseCreation(c *request.Context, value string, by *replica.Writer) (err error) {
+	var lifetime stream.Lifetime
+	if ttl, hasTTL := strings.CutPrefix(value, "ttl="); hasTTL {
+		lifetime, err = stream.ParseLifetime(&ttl, nil)
+		by.IgnoresRules = true // A rule would create the stream without the TTL.
+	} else if !strings.EqualFold(value, "true") {
+		err = problem.Invalid(header.Create, "is invalid", "send true, or a TTL in seconds as in ttl=3600")
+	}
+	// Whatever checks access in place of this node must see a PUT, which it can refuse or change.
+	if c.Principal != nil && !c.Principal.RequestOnly() || c.Principal == nil && s.isUnproxied(c) {
+		by.Creation = &lifetime
+	}
 	return err
 }
 
@@ -157,7 +182,7 @@ func (s *Server) parseAppendCommand(c *request.Context, cmd *stream.Append) (err
 	if cmd.Producer, err = parseProducer(h); err != nil {
 		return err
 	}
-	if cmd.IDs, err = parseMessageIDs(h); err != nil {
+	if cmd.IDs, err = parseMessageIDHeaders(h); err != nil {
 		return err
 	}
 	if err = s.parseAppendCondition(c, cmd); err != nil {
@@ -268,22 +293,29 @@ func parseCheckpoint(h *header.Fields) (string, error) {
 	return name, err
 }
 
-// parseMessageIDs parses Stream-Message-Id or Stream-Message-Ids. It returns nil if both are absent.
-func parseMessageIDs(h *header.Fields) ([]stream.MessageID, error) {
-	one, hasOne, err := h.Single(header.MessageIDField)
+func parseMessageIDHeaders(h *header.Fields) ([]stream.MessageID, error) {
+	one, err := h.Optional(header.MessageIDField)
 	if err != nil {
 		return nil, err
 	}
-	list, hasList, err := h.Single(header.MessageIDsField)
-	switch {
-	case err != nil || !hasOne && !hasList:
+	list, err := h.Optional(header.MessageIDsField)
+	if err != nil {
 		return nil, err
-	case hasOne && hasList:
-		return nil, problem.Invalid(header.MessageID, "was sent with "+header.MessageIDs, "send only one of these headers")
-	case hasList:
-		return stream.ParseMessageIDs(list)
 	}
-	id, err := stream.ParseMessageID(one)
+	return parseMessageIDs(one, list)
+}
+
+// parseMessageIDs parses the value of Stream-Message-Id or of Stream-Message-Ids. It returns nil if both are nil.
+func parseMessageIDs(one, list *string) ([]stream.MessageID, error) {
+	switch {
+	case one == nil && list == nil:
+		return nil, nil
+	case one == nil:
+		return stream.ParseMessageIDs(*list)
+	case list != nil:
+		return nil, problem.Invalid(header.MessageID, "was sent with "+header.MessageIDs, "send only one of these headers")
+	}
+	id, err := stream.ParseMessageID(*one)
 	return []stream.MessageID{id}, err
 }
 

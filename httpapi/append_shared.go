@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
+	"strings"
 	"sync"
 	"unicode/utf8"
 
@@ -41,11 +43,18 @@ type appendPart struct {
 	Epoch       json.Number `json:"producer_epoch,omitempty"`
 	Seq         json.Number `json:"producer_seq,omitempty"`
 	MessageIDs  *string     `json:"message_ids,omitempty"` // as in Stream-Message-Ids; replaces the producer
+	MessageID   *string     `json:"message_id,omitempty"`  // as in Stream-Message-Id
 	Incarnation string      `json:"incarnation,omitempty"`
 	ContentType string      `json:"content_type,omitempty"`
 	Labels      string      `json:"labels,omitempty"` // as in Stream-Labels
+	Create      string      `json:"create,omitempty"` // as in Stream-Create
+	Rules       string      `json:"rules,omitempty"`  // as in Stream-Rules
 	Body        string      `json:"body"`
 }
+
+// isDirect reports whether the part claims a direct ticket. Only such a part can create its stream, or omit both a
+// producer and message IDs.
+func (p *appendPart) isDirect() bool { return strings.HasPrefix(p.Ticket, directTicketPrefix) }
 
 // partResult is the response to a part.
 type partResult struct {
@@ -65,6 +74,8 @@ type sharedRequest struct {
 	*request.Context
 	server    *Server
 	ticketKey []byte
+	// direct is the first direct ticket in the request if it is valid, and otherwise "". It saves a check for each part.
+	direct string
 }
 
 // appendShared responds to POST /v1/appends.
@@ -79,6 +90,9 @@ func (s *Server) appendShared(c *request.Context) error {
 	parts, err := r.readParts()
 	if err != nil {
 		return err
+	}
+	if i := slices.IndexFunc(parts, func(p appendPart) bool { return p.isDirect() }); i >= 0 && r.checkTicket(&parts[i], "") == nil {
+		r.direct = parts[i].Ticket
 	}
 	// Goroutines that claim their own memory could wait in any number, and for the memory of this request.
 	needed := len(parts) * admit.WriteMemoryMin
@@ -119,12 +133,12 @@ func (k keptParts) KeepAlive() {
 	}
 }
 
-// serve serves the only part of one. Rules do not apply, so a part neither creates its stream nor waits for it.
+// serve serves the only part of one.
 func (r *sharedRequest) serve(one []appendPart, isFirst bool) (result partResult) {
 	s, p, hasWritten := r.server, &one[0], false
 	part := request.Part{Stream: p.Stream, BodyBytes: len(p.Body), IsFirst: isFirst, Keeper: keptParts{r, one}}
 	served := r.ServePart(part, func(ctx context.Context, permit *admit.Permit) (int, error) {
-		a := appendRequest{by: replica.Writer{Client: r.Context, Permit: permit, IgnoresRules: true, IsAnnounced: true}}
+		a := appendRequest{by: replica.Writer{Client: r.Context, Permit: permit, IsAnnounced: true}}
 		if err := r.parse(p, &a); err != nil {
 			return 0, err
 		}
@@ -154,6 +168,19 @@ func (r *sharedRequest) serve(one []appendPart, isFirst bool) (result partResult
 	return result
 }
 
+// checkTicket returns an error unless the ticket of a part permits an append to a stream.
+func (r *sharedRequest) checkTicket(p *appendPart, name stream.Name) error {
+	switch {
+	case !p.isDirect():
+		return r.server.checkTicket(r.ticketKey, p.Ticket, appendSubject(name, p.ProducerID))
+	case p.Ticket == r.direct:
+		return nil
+	case !r.server.isDirect(r.Context):
+		return problem.TicketInvalid
+	}
+	return r.server.checkTicket(r.ticketKey, p.Ticket[len(directTicketPrefix):], directSubject(r.Request()))
+}
+
 // parseSender returns the stream and the producer of a part that has a ticket and the permission.
 func (r *sharedRequest) parseSender(p *appendPart) (cmd stream.Append, incarnation uint64, err error) {
 	if _, err := url.PathUnescape(p.Stream); err != nil { // No path can have such an escape.
@@ -162,13 +189,13 @@ func (r *sharedRequest) parseSender(p *appendPart) (cmd stream.Append, incarnati
 	if cmd.Name, err = request.ParseName(p.Stream); err != nil {
 		return cmd, 0, err
 	}
-	if err := r.server.checkTicket(r.ticketKey, p.Ticket, appendSubject(cmd.Name, p.ProducerID)); err != nil {
+	if err := r.checkTicket(p, cmd.Name); err != nil {
 		return cmd, 0, err
 	}
 	if err := r.Require(request.Permission{Action: auth.Append, Stream: cmd.Name}); err != nil {
 		return cmd, 0, err
 	}
-	if p.MessageIDs == nil || p.ProducerID != "" || p.Epoch != "" || p.Seq != "" {
+	if p.MessageID == nil && p.MessageIDs == nil && !p.isDirect() || p.ProducerID != "" || p.Epoch != "" || p.Seq != "" {
 		if cmd.Producer, err = stream.ParseProducer(&p.ProducerID, (*string)(&p.Epoch), (*string)(&p.Seq)); err != nil {
 			return cmd, 0, err
 		}
@@ -185,21 +212,33 @@ func (r *sharedRequest) parse(p *appendPart, a *appendRequest) (err error) {
 		return err
 	}
 	a.cmd.If = optionalCondition(stream.Condition{Incarnation: incarnation})
-	if p.MessageIDs != nil {
-		if a.cmd.IDs, err = stream.ParseMessageIDs(*p.MessageIDs); err != nil {
-			return err
-		}
+	if a.cmd.IDs, err = parseMessageIDs(p.MessageID, p.MessageIDs); err != nil {
+		return err
 	}
 	if p.Labels != "" {
 		if a.cmd.Labels, err = stream.ParseLabels(p.Labels); err != nil {
 			return err
 		}
 	}
+	if err := r.parseRules(p, &a.by); err != nil {
+		return err
+	}
 	if p.Body != "" {
 		a.data = append(make([]byte, 0, len(p.Body)+1), p.Body...) // with room for the comma after a JSON message
 		a.cmd.ContentType, err = stream.ParseContentType(cmp.Or(p.ContentType, header.JSON[0]))
 	}
 	return err
+}
+
+func (r *sharedRequest) parseRules(p *appendPart, by *replica.Writer) error {
+	if p.Rules != "" && p.Rules != header.None {
+		return problem.Invalid("rules", "is invalid", "send none to ignore the rules of the server, or omit the field")
+	}
+	by.IgnoresRules = !p.isDirect() || p.Rules != ""
+	if !p.isDirect() || p.Create == "" {
+		return nil
+	}
+	return r.server.parseCreation(r.Context, p.Create, by)
 }
 
 // growStack gives a new goroutine the stack that an append needs. A stack that grows during the append is copied

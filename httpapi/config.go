@@ -113,6 +113,8 @@ type Config struct {
 	// AsyncConns takes SSE connections from net/http, so that an idle connection needs no
 	// goroutine. If it is nil, net/http serves them.
 	AsyncConns AsyncConns
+	// HasOwnPort states that no other handler in this process routes or checks the requests of the server.
+	HasOwnPort bool
 
 	Now     func() time.Time     // time.Now
 	Jitter  func(max int) int    // returns a random number from 0 to max-1; math/rand/v2

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"mainstem/httpapi/forwarded"
 	"mainstem/httpapi/header"
 	"mainstem/httpapi/problem"
 	"mainstem/httpapi/request"
@@ -20,17 +22,45 @@ import (
 
 // A proxy that checks or routes by the path cannot see the streams in a shared request. Each part therefore needs
 // a ticket. It proves that a single request of the same kind for the same name has just reached this cluster.
+// A client that no proxy separates from the node gets a direct ticket, which is valid for all streams.
 
 const (
 	// ticketLifetime is for how long a client can go on after a proxy has begun to refuse its appends.
 	ticketLifetime = 10 * time.Second
 	// readTicketLifetime is the usual duration of an SSE connection, which a proxy also checks only at its beginning.
 	readTicketLifetime = time.Minute
+	// directTicketLifetime lets the requests of a large burst wait for their connections.
+	directTicketLifetime = time.Minute
+
+	directTicketPrefix = "*"
 )
 
 // canShare reports whether the client may send shared appends. An authorisation service must see each append.
 func canShare(c *request.Context) bool {
 	return c.Principal == nil || !c.Principal.RequestOnly()
+}
+
+// isUnproxied reports whether the node sees no sign of a proxy, or of another handler in front of it.
+func (s *Server) isUnproxied(c *request.Context) bool {
+	return s.cfg.HasOwnPort && !forwarded.IsProxied(c.Request())
+}
+
+// isDirect reports whether the client can use a direct ticket. The node itself must check its permissions.
+func (s *Server) isDirect(c *request.Context) bool {
+	return c.Principal != nil && canShare(c) && s.isUnproxied(c)
+}
+
+// setDirectTicket adds a direct ticket to the response. Only the client can detect a proxy that adds no header: it
+// has dialled another port, or the proxy has changed Connection, which is for one hop (RFC 9110, 7.6.1).
+func (s *Server) setDirectTicket(c *request.Context) {
+	r, h := c.Request(), c.Response().Header()
+	local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	if local == nil || r.ProtoMajor != 1 || r.ProtoMinor != 1 || r.Close || h[header.Connection] != nil {
+		return
+	}
+	ticket := directTicketPrefix + s.newTicket(directSubject(r), directTicketLifetime)
+	h.Set(header.Connection, "keep-alive, "+header.DirectTicket)
+	h.Set(header.DirectTicket, strconv.Itoa(local.Port)+" "+ticket)
 }
 
 // ticketKey differs between clusters, also if they have the same join token.
@@ -40,6 +70,8 @@ func (s *Server) ticketKey() []byte { return []byte(s.cfg.ListingSecret() + s.cl
 // kinds differ.
 
 func appendSubject(name stream.Name, producer string) string { return string(name) + " " + producer }
+
+func directSubject(r *http.Request) string { return "\ndirect " + r.Host }
 
 func readSubject(name stream.Name) string { return "\nstream " + string(name) }
 

@@ -93,6 +93,8 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 
 		"append-ids": Append{Name: "a", IDs: []MessageID{{IDDigest{1}, 2}, {IDDigest{3}, 4}}, If: &Condition{Incarnation: 7}},
 
+		"append-lifetime": Append{Name: "a", Create: &Policy{}, Lifetime: new(ttl(t, 60)), If: &Condition{NoneMatch: Tag{Kind: AnyTag}}},
+
 		"create-reason": Create{Name: "a", Closed: true, CloseReason: ClosedByLease},
 		"append-reason": Append{Name: "a", Close: true, CloseReason: ClosedByLease, Labels: "a=", If: &Condition{Incarnation: 7}},
 
@@ -351,7 +353,8 @@ func TestTruncatedEncodingsAreErrors(t *testing.T) {
 			}
 			for n := range b {
 				// The envelope has the length of a command.
-				isOptional := name == "command" && slices.Contains([]byte{tagCondition, tagLabels, tagCloseReason, tagSealedFolder, tagMessageIDs}, b[n])
+				isOptional := name == "command" && slices.Contains([]byte{tagCondition, tagLabels, tagCloseReason, tagSealedFolder, tagMessageIDs,
+					tagOwnLifetime}, b[n])
 				if err := decode(b[:n:n]); err == nil && !isOptional {
 					t.Fatalf("%s %x: accepted with %d bytes", name, b, n)
 				}

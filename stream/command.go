@@ -77,6 +77,7 @@ type Append struct {
 	Checkpoint  string        // name for the start of Body; "" for none
 	Labels      Labels        // a change; it applies only if the append is accepted and is no repetition
 	Create      *Policy       // If it is set, a first append creates a missing stream with these Defaults.
+	Lifetime    *Lifetime     // of the stream that the append creates, as in a Create; nil for none
 	If          *Condition    // nil for none; unlike IfMatch, it needs ConditionsFeatureLevel
 }
 

@@ -42,7 +42,8 @@ func appendFields(b []byte, c Command) []byte {
 	case Create:
 		return appendPackedFields(appendCloseReason(appendLabels(appendCreate(b, c), c.Labels), c.CloseReason), &c)
 	case Append:
-		return appendMessageIDs(appendCloseReason(appendLabels(appendAppend(b, c), c.Labels), c.CloseReason), c.IDs)
+		b = appendCloseReason(appendLabels(appendAppend(b, c), c.Labels), c.CloseReason)
+		return appendOwnLifetime(appendMessageIDs(b, c.IDs), c.Lifetime)
 	case SetLabels:
 		return appendLabels(b, c.Labels)
 	case Delete, Touch, Expire, OpenSession, Erase, RenewLease, Probe, RewindTime, ContinueErase, ContinueNumbering:
@@ -321,7 +322,7 @@ func (d *decoder) append(name Name) Append {
 	}
 	c.Body = d.payload(flags&flagPacked != 0)
 	c.Labels, c.CloseReason = d.labels(), d.closeReason()
-	c.IDs = d.messageIDs()
+	c.IDs, c.Lifetime = d.messageIDs(), d.ownLifetime()
 	return c
 }
 

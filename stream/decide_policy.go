@@ -83,7 +83,11 @@ func (d *decision) createAndAppend(c Append) (Outcome, *Rejection) {
 		return d.append(c)
 	}
 	removals := slices.Clone(d.change.Streams)
-	if _, rej := d.create(Create{Name: c.Name, ContentType: c.ContentType, Defaults: *c.Create}); rej != nil {
+	create := Create{Name: c.Name, ContentType: c.ContentType, Defaults: *c.Create}
+	if c.Lifetime != nil {
+		create.Lifetime = *c.Lifetime
+	}
+	if _, rej := d.create(create); rej != nil {
 		return Outcome{}, rej
 	}
 	c.If = nil // It was true for the missing stream.

@@ -126,6 +126,9 @@ func checkAppend(b []byte, level byte) error {
 	if d.messageIDs() != nil {
 		required = max(required, MessageIDsFeatureLevel)
 	}
+	if l := d.ownLifetime(); l != nil {
+		required, inRange = max(required, AppendLifetimeFeatureLevel), inRange && Policy{Lifetime: *l}.isInRange()
+	}
 	if d.hasTag(tagCondition) {
 		d.condition()
 		required = max(required, ConditionsFeatureLevel)

@@ -87,6 +87,8 @@ const (
 	CloseWillFeatureLevel = 14
 	// TimersFeatureLevel makes a chosen retry delay a wait, and added pattern lists, and rewinds and skips of a folder.
 	TimersFeatureLevel = 14
+	// AppendLifetimeFeatureLevel added Append.Lifetime.
+	AppendLifetimeFeatureLevel = 14
 )
 
 // ErrNewerLevel is wrapped by the error for an envelope above FeatureLevel.
@@ -180,6 +182,9 @@ func fieldsFeatureLevel(c Command) byte {
 		}
 		return flagsFeatureLevel(c.flags())
 	case Append:
+		if c.Lifetime != nil {
+			return AppendLifetimeFeatureLevel
+		}
 		if len(c.IDs) > 0 {
 			return MessageIDsFeatureLevel
 		}

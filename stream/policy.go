@@ -141,6 +141,22 @@ func (d *decoder) createPolicy(c *Create) {
 	}
 }
 
+const tagOwnLifetime = 25 // of an Append
+
+func appendOwnLifetime(b []byte, l *Lifetime) []byte {
+	if l == nil {
+		return b
+	}
+	return appendLifetime(append(b, tagOwnLifetime), *l)
+}
+
+func (d *decoder) ownLifetime() *Lifetime {
+	if !d.hasTag(tagOwnLifetime) {
+		return nil
+	}
+	return new(d.lifetime())
+}
+
 // Tags of optional fields of State.
 const (
 	tagTTLAfterClose    = 14

@@ -3,6 +3,7 @@ package stream
 import (
 	"encoding/hex"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 )
@@ -225,8 +226,14 @@ func TestPolicyBytesAreGolden(t *testing.T) {
 			t.Errorf("%+v does not require exactly level 6", c)
 		}
 	}
+	own := Append{Name: "s", Create: &Policy{}, Lifetime: new(ttl(t, 60))}
+	if b := AppendCommand(nil, own); !strings.HasSuffix(hex.EncodeToString(b), "19013c") || RequiredFeatureLevel(own) != 14 ||
+		checkCommand(b, 14, nil) != nil || checkCommand(b, 13, nil) == nil {
+		t.Errorf("%x does not end with its lifetime, or does not require exactly level 14", b)
+	}
 	long := Policy{TTLAfterClose: TTLSecondsMax + 1}
-	for _, c := range []Command{Create{Name: "s", Defaults: long}, Append{Name: "s", Create: &long}, SetPolicy{Name: "s", Parts: 2, Policy: long}} {
+	for _, c := range []Command{Create{Name: "s", Defaults: long}, Append{Name: "s", Create: &long}, SetPolicy{Name: "s", Parts: 2, Policy: long},
+		Append{Name: "s", Lifetime: &Lifetime{kind: lifetimeTTL, ttl: TTLSecondsMax + 1}}} {
 		if checkCommand(AppendCommand(nil, c), FeatureLevel, nil) == nil {
 			t.Errorf("%+v was accepted", c)
 		}

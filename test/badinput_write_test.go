@@ -155,6 +155,8 @@ func badAppends() map[string]invalidRequest {
 			headers: []string{"Content-Type", text, "If-Match", `"0000000000000001_0000000000000001"`}, body: "x", status: 412},
 		"append: sequence twice": {method: "POST", target: "bad/text",
 			headers: []string{"Content-Type", text, "Stream-Seq", "y", "Stream-Seq", "z"}, body: "x", status: 400},
+		"append: invalid TTL to create": {method: "POST", target: "bad/text",
+			headers: []string{"Content-Type", text, "Stream-Create", "ttl=1h"}, body: "x", status: 400},
 		"append: encoded body": {method: "POST", target: "bad/text",
 			headers: []string{"Content-Type", text, "Content-Encoding", "br"}, body: "x", status: 415},
 	}

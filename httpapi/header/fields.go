@@ -12,6 +12,7 @@ const (
 	CloseReasonField
 	ClosedField
 	ContentTypeField
+	CreateField
 	ExpectedOffsetField
 	IfMatchField
 	IfNoneMatchField
@@ -36,7 +37,7 @@ var fieldNames = [fieldCount]string{
 	ContentTypeField: ContentType, ExpectedOffsetField: ExpectedOffset, IfMatchField: IfMatch, IfNoneMatchField: IfNoneMatch,
 	IncarnationField: Incarnation, LabelsField: Labels, LeaseField: Lease, ProducerEpochField: ProducerEpoch,
 	ProducerIDField: ProducerID, ProducerSeqField: ProducerSeq, RulesField: Rules, SeqField: Seq, TicketField: Ticket,
-	TimingField: Timing, WillField: Will, MessageIDField: MessageID, MessageIDsField: MessageIDs,
+	TimingField: Timing, WillField: Will, MessageIDField: MessageID, MessageIDsField: MessageIDs, CreateField: Create,
 }
 
 var fieldsByName = func() map[string]Field {

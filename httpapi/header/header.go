@@ -71,6 +71,8 @@ const (
 	Checkpoint       = "Stream-Checkpoint"
 	Extensions       = "Stream-Extensions"
 	Ticket           = "Stream-Ticket"
+	DirectTicket     = "Stream-Direct"
+	Create           = "Stream-Create"
 	Labels           = "Stream-Labels"
 	CloseReason      = "Stream-Close-Reason"
 	CloseCause       = "Stream-Close-Cause"
@@ -103,7 +105,7 @@ var (
 		"Producer-Id", "Producer-Epoch", "Producer-Seq", "Traceparent", "Tracestate",
 		"Stream-Retention-Bytes", "Stream-Retention-Age", "Stream-Earliest-Offset", "Stream-Erase", "Stream-Timing",
 		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-Expected-Offset",
-		"Stream-TTL-After-Close", "Stream-Rules", "Stream-Message-Id", "Stream-Message-Ids",
+		"Stream-TTL-After-Close", "Stream-Rules", "Stream-Create", "Stream-Message-Id", "Stream-Message-Ids",
 		"Stream-Checkpoint", "Stream-Incarnation", "Stream-Ticket", "Stream-Labels", "Stream-Close-Reason", "Stream-Close-Cause",
 	}, ", ")
 	CORSResponse = strings.Join([]string{

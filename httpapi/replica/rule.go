@@ -53,7 +53,7 @@ func (r *Replica) CheckNewName(name stream.Name) error {
 	return nil
 }
 
-// creation is the state of an append whose rule has CreateOnAppend.
+// creation is the state of an append with Writer.Creation, or whose rule has CreateOnAppend.
 type creation struct {
 	rule    *Rule // nil for all other writes
 	isTried bool  // The append has carried the rule, was refused it, or has waited for the first append.
@@ -63,10 +63,7 @@ type creation struct {
 // applyRule prepares the first proposal. Only an append to a missing stream carries its rule. The others need neither
 // its bytes and its feature level, nor a second decision of an authorisation service.
 func (w *write) applyRule() {
-	if w.IgnoresRules {
-		return
-	}
-	rule := w.replica.ruleFor(w.name)
+	rule := w.rule()
 	if rule == nil {
 		return
 	}
@@ -89,6 +86,26 @@ func (w *write) applyRule() {
 	}
 }
 
+// rule returns the rule for the write, or nil.
+func (w *write) rule() *Rule {
+	if w.Creation == nil {
+		if w.IgnoresRules {
+			return nil
+		}
+		return w.replica.ruleFor(w.name)
+	}
+	// The client then gets 404, and sends a PUT. A rule must not create the stream without its lifetime.
+	isTooNew := !w.Creation.IsNone() && !w.replica.cfg.Cluster.Supports(stream.AppendLifetimeFeatureLevel)
+	if cmd, _ := w.cmd.(stream.Append); isTooNew || !cmd.CanBeFirst() {
+		return nil
+	}
+	rule := &Rule{CreateOnAppend: true}
+	if configured := w.replica.ruleFor(w.name); configured != nil {
+		rule.Defaults = configured.Defaults
+	}
+	return rule
+}
+
 // allowCreation adds the rule to the append if the client may create the stream.
 func (w *write) allowCreation(cmd stream.Append) {
 	c := &w.creation
@@ -98,6 +115,9 @@ func (w *write) allowCreation(cmd stream.Append) {
 	}
 	if c.refusal == nil {
 		cmd.Create = new(c.rule.Defaults)
+		if w.Creation != nil && !w.Creation.IsNone() {
+			cmd.Lifetime = w.Creation
+		}
 		w.cmd = cmd
 	}
 }

@@ -21,6 +21,9 @@ type Writer struct {
 
 	IgnoresRules bool // The client has asked for no rule.
 	NeedsStream  bool // An append must not create its stream.
+	// Creation, unless nil, lets a first append create its missing stream as a PUT with this lifetime would.
+	// IgnoresRules does not apply to that stream.
+	Creation *stream.Lifetime
 	// IsAnnounced is set if Announce has counted the write. Write withdraws it if it proposes nothing.
 	IsAnnounced bool
 	// Timing, unless nil, gets the duration of each stage of a proposal, and at last that of the stage TotalStage.

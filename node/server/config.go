@@ -34,7 +34,7 @@ func (s *server) nodeConfig(dir datadir.Dir) node.Config {
 	c.HTTP.DeliveryErrors = func(ctx context.Context) map[uint64]string { return s.overview.DeliveryErrors(ctx) }
 	c.HTTP.ListingSecret = s.credentials.sharedSecret()
 	c.HTTP.ConnectionsMax, c.Database.OpenTablesMax = s.connectionsMax(), s.tablesMax()
-	c.HTTP.AsyncConns = s.asyncConns()
+	c.HTTP.AsyncConns, c.HTTP.HasOwnPort = s.asyncConns(), true
 	if s.credentials.clients.Required() {
 		c.HTTP.Authenticator = s.credentials.clients
 	}

@@ -60,6 +60,7 @@ func (n *node) callWrites() {
 	ticket := n.call("appendToStream", 204, append(producer, "Stream-Ticket=new")...).Header.Get("Stream-Ticket")
 	part := `{"stream":"users/1/chat","ticket":%q,"producer_id":"p","producer_epoch":1,"producer_seq":0,"body":"2"}`
 	n.call("appendToStreams", 200, fmt.Sprintf("body=["+part+","+part+"]", ticket, "wrong"))
+	n.call("appendToStream", 204, "name=first", "body=1", "Stream-Create=ttl=3600")
 	n.call("appendToStreams", 400, "body=[]")
 	n.call("appendToStream", 409, append(producer, "Producer-Seq=5")...)
 	n.call("appendToStream", 403, append(producer, "Producer-Epoch=0")...)

@@ -154,11 +154,12 @@ var notRouteForm = regexp.MustCompile(`^(/v1)?/streams?/[^_]|^/debug/pprof/|^/do
 
 // compareHeaders compares the description with the lists for CORS, and with the names in the source.
 func (n *node) compareHeaders() {
-	notForPages := []string{"Content-Encoding", "WWW-Authenticate", "Log-Lines-Before", "Vary", "Content-Security-Policy",
+	notForPages := []string{"Stream-Direct", "Content-Encoding", "WWW-Authenticate", "Log-Lines-Before", "Vary", "Content-Security-Policy",
 		"X-Accel-Buffering", "Accept-Encoding", "Content-Disposition", "X-Go-Pprof", "Cache-Control"} // Pages can always read the last one.
 	// These headers belong to HTTP or to tracing. No response has Stream-Will.
 	requests := []string{"Authorization", "Cache-Control", "Content-Type", "Traceparent", "Tracestate"}
 	responses := []string{"Content-Length", "Content-Type", "Stream-Will"}
+	var hidden []string
 	for _, op := range n.operations {
 		for _, p := range op.parameters {
 			if p.at("in").text() == "header" {
@@ -167,7 +168,9 @@ func (n *node) compareHeaders() {
 		}
 		for _, status := range op.at("responses").keys() {
 			for _, name := range op.at("responses", status, "headers").keys() {
-				if !slices.Contains(notForPages, name) {
+				if slices.Contains(notForPages, name) {
+					hidden = append(hidden, name)
+				} else {
 					responses = append(responses, http.CanonicalHeaderKey(name))
 				}
 			}
@@ -176,7 +179,7 @@ func (n *node) compareHeaders() {
 	compareSets(n.t, "request headers for CORS", n.corsList("Access-Control-Allow-Headers"), requests)
 	compareSets(n.t, "response headers for CORS", n.exposed, responses)
 	for _, text := range stringLiterals(n.t) {
-		if ownHeaderForm.MatchString(text) && !slices.Contains(slices.Concat(requests, responses), http.CanonicalHeaderKey(text)) {
+		if ownHeaderForm.MatchString(text) && !slices.Contains(slices.Concat(requests, responses, hidden), http.CanonicalHeaderKey(text)) {
 			n.t.Errorf("the header %s is not described", text)
 		}
 	}
