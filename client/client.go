@@ -55,6 +55,7 @@ type Config struct {
 	// default is a new client that waits up to 90 s for the header of a response. Leave Timeout at 0, because it
 	// also ends a transfer that makes progress. Use the ResponseHeaderTimeout of its transport instead.
 	// With OtherURLs, it must not limit the number of connections, because probes need their own.
+	// With your own client, concurrent appends share no request, and a burst of calls is not limited to 64 connections.
 	// Unless it has a CheckRedirect function, it gets the one of this package.
 	HTTPClient *http.Client
 }
@@ -69,6 +70,7 @@ type Client struct {
 	retryTimeout  time.Duration
 	allowStale    bool
 	retrying      func(error)
+	batcher       *batcher // can be nil
 
 	writers, requests *scope // Close ends them in this order.
 
@@ -111,6 +113,7 @@ func New(cfg Config) (*Client, error) {
 		c.http = new(*c.http) // The caller may use its client elsewhere.
 		c.http.CheckRedirect = CheckRedirect
 	}
+	c.batcher = newBatcher(c)
 	return c, nil
 }
 
@@ -127,6 +130,8 @@ type request struct {
 	idempotent     bool // A repetition has no effect if the server has already executed the request.
 	isAppend       bool // The caller must learn of an unknown outcome, also after the last repetition.
 	isLive         bool // The server waits for new data.
+	isUrgent       bool // The request belongs to a live read or a lease, so it never waits behind a burst of calls.
+	isUncertain    bool // A batch may already have executed the request.
 	isOnce         bool // The request is not repeated.
 	keepsToken     bool // The request belongs to a call that has already had its chance of a new token.
 	// silence replaces silenceMax until the response begins, and doubles after each attempt that reaches it. It is 0
@@ -134,6 +139,8 @@ type request struct {
 	silence time.Duration
 	// onHeader receives the header of each response, whatever its status. It can be nil.
 	onHeader func(http.Header)
+	// onSuccess receives the response that the caller gets. It can be nil.
+	onSuccess func(*http.Response)
 }
 
 // do sends a request and repeats it while that is safe and the retry timeout has not passed. The
@@ -145,17 +152,20 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 		cancel(nil)
 		return nil, err
 	}
+	if r.onSuccess != nil {
+		r.onSuccess(res)
+	}
 	res.Body = endingBody{res.Body, func() { cancel(nil) }}
 	return res, nil
 }
 
 func (c *Client) repeat(ctx context.Context, r request) (*http.Response, error) {
-	if ctx.Err() != nil { // The request is not sent, so its outcome is certain.
+	if ctx.Err() != nil && !r.isUncertain { // The request is not sent, so its outcome is certain.
 		return nil, context.Cause(ctx)
 	}
 	start, p := time.Now(), patience{limit: c.retryTimeout}
-	uncertain := false // an earlier attempt may have been executed
-	var noLeader error // the last response of a node without a leader
+	uncertain := r.isUncertain // an earlier attempt may have been executed
+	var noLeader error         // the last response of a node without a leader
 	for {
 		choice, sentAt, moves := c.choice.Load(), time.Now(), new(watch)
 		res, err := c.sendWithToken(ctx, r, choice, moves)
@@ -220,7 +230,7 @@ func (c *Client) send(ctx context.Context, r request, choice uint64, moves *watc
 	if authorization != "" {
 		req.Header.Set("Authorization", authorization)
 	}
-	res, err := c.sendWatched(req, r, choice, moves)
+	res, err := c.gateOf(r, choice).pass(ctx, func() (*http.Response, error) { return c.sendWatched(req, r, choice, moves) })
 	if err != nil {
 		return nil, err
 	}

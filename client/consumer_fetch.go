@@ -74,7 +74,7 @@ func (k *consumer) fetch(ctx context.Context, q fetchRequest, silence time.Durat
 	body, _ := json.Marshal(q) // Strings and numbers always encode.
 	_, body, err := k.client.readBody(ctx, request{
 		method: http.MethodPost, url: k.url + "/fetch", header: http.Header{"Content-Type": {jsonType}}, body: body,
-		idempotent: true, isOnce: true, silence: silence,
+		idempotent: true, isOnce: true, isUrgent: true, silence: silence,
 	})
 	if err != nil {
 		return nil, err

@@ -33,6 +33,11 @@
 // If the server rejects a request, the error contains an *Error with the status code and the reason.
 // If an append ends without a definite response, the error matches ErrOutcomeUnknown.
 //
+// # Connections
+//
+// A burst of calls uses about 64 connections for reads and 64 for writes. Live reads, writers and the fetches of a
+// consumer never wait for them.
+//
 // # Retries
 //
 // The client repeats a failed request for up to Config.RetryTimeout if that is safe. Reads, creations

@@ -32,8 +32,10 @@ var (
 
 // doWithID is do for an append with an ID, which other servers would ignore.
 func (c *Client) doWithID(ctx context.Context, r request) (*http.Response, error) {
-	if err := c.requireIDs(ctx, r.url); err != nil {
-		return nil, err
+	if !r.isUncertain { // A node that has granted a direct ticket supports IDs.
+		if err := c.requireIDs(ctx, r.url); err != nil {
+			return nil, err
+		}
 	}
 	res, err := c.do(ctx, r)
 	if err != nil {

@@ -23,7 +23,8 @@ var errHangs = errors.New("the node has stopped responding; it may still execute
 
 // node is one server of a cluster.
 type node struct {
-	url *url.URL
+	url           *url.URL
+	reads, writes *gate
 
 	mu       sync.Mutex // guards the result of the last probe, which concurrent requests share
 	probedAt time.Time
@@ -70,7 +71,7 @@ func parseNodes(urls []string) (nodes []*node, err error) {
 		if err != nil {
 			return nil, err
 		}
-		nodes = append(nodes, &node{url: u})
+		nodes = append(nodes, &node{url: u, reads: newGate(true), writes: newGate(false)})
 		if first := nodes[0].url; strings.TrimSuffix(u.Path, "/") != strings.TrimSuffix(first.Path, "/") {
 			return nil, fmt.Errorf("%s and %s have different paths; use the same path for all nodes",
 				first.Redacted(), u.Redacted())

@@ -199,7 +199,7 @@ func (r *reader) url(live string) string {
 
 // readChunk returns the data after the offset. With r.waits, it waits for new data, for as long as the server allows.
 func (r *reader) readChunk(ctx context.Context) (Chunk, error) {
-	req := request{method: http.MethodGet, idempotent: true, isLive: r.waits}
+	req := request{method: http.MethodGet, idempotent: true, isLive: r.waits, isUrgent: r.mode != catchUp}
 	if r.waits {
 		req.url = r.url("long-poll")
 	} else {

@@ -211,10 +211,17 @@ type AppendOptions struct {
 	// up to 1,024 bytes, and replaces Producer. "" means no ID. Only Mainstem supports it. To send many messages
 	// with IDs, use Writer.WriteWithID.
 	ID string
+
+	// Create creates a missing stream with ContentType and TTL, with Mainstem in the same request. It has no effect
+	// without data, or with a Producer whose Seq is above 0.
+	Create bool
+	TTL    time.Duration // with Create: in whole seconds; 0 for no TTL
 }
 
 // Append appends data to a stream and returns the new tail. If the content type is application/json,
 // data is one message or an array of messages. Without data, Append can only close the stream.
+//
+// Concurrent calls share requests if the client has a credential and a direct connection to a Mainstem node.
 //
 // If the outcome is unknown, the error matches ErrOutcomeUnknown. With a Producer or an ID, Append repeats the
 // request, and can then return a tail that lies after the appends of other clients. Its outcome remains unknown only
@@ -226,10 +233,28 @@ func (c *Client) Append(ctx context.Context, name string, data []byte, options A
 
 // AppendWithInfo is like Append. The result has Name, Next, NextIndex, Closed and Duplicate.
 func (c *Client) AppendWithInfo(ctx context.Context, name string, data []byte, options AppendOptions) (Info, error) {
+	options.Create = options.Create && len(data) > 0 && (options.Producer == nil || options.Producer.Seq == 0)
+	info, err := c.append(ctx, name, data, options)
+	if !options.Create || responseIn(err).Status != http.StatusNotFound {
+		return info, err
+	}
+	// After most conflicts, another client has just created the stream.
+	_, _, err = c.Create(ctx, name, CreateOptions{ContentType: options.ContentType, TTL: options.TTL})
+	if e := responseIn(err); err != nil && (e.Status != http.StatusConflict || e.Reason == "FOLDER_BLOCKED") {
+		return Info{}, err
+	}
+	return c.append(ctx, name, data, options)
+}
+
+func (c *Client) append(ctx context.Context, name string, data []byte, options AppendOptions) (Info, error) {
 	onlyCloses := options.Close && len(data) == 0
 	isIdentified := options.Producer != nil || options.ID != ""
-	return c.change(ctx, name, request{method: http.MethodPost, header: options.header(), body: data,
-		idempotent: isIdentified || onlyCloses, isAppend: isIdentified})
+	r := request{method: http.MethodPost, header: options.header(), body: data,
+		idempotent: isIdentified || onlyCloses, isAppend: isIdentified}
+	if c.batcher != nil && options.fitsPart(data) {
+		return c.batcher.append(ctx, name, r)
+	}
+	return c.change(ctx, name, r)
 }
 
 func (options AppendOptions) header() http.Header {
@@ -239,6 +264,13 @@ func (options AppendOptions) header() http.Header {
 	setUnlessEmpty(h, "Content-Type", options.ContentType)
 	setUnlessEmpty(h, "Stream-Seq", options.Seq)
 	setUnlessEmpty(h, "Stream-Message-Id", url.PathEscape(options.ID))
+	switch {
+	case options.Create && options.TTL > 0:
+		h.Set("Stream-Create", "ttl="+seconds(options.TTL))
+		h.Set("Stream-Rules", "none") // A rule of an older node would create the stream without the TTL.
+	case options.Create:
+		h.Set("Stream-Create", "true")
+	}
 	if p := options.Producer; p != nil {
 		h.Set("Producer-Id", p.ID)
 		h.Set("Producer-Epoch", strconv.FormatUint(p.Epoch, 10))

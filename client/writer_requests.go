@@ -241,7 +241,7 @@ func (s *sender) send(ctx context.Context, r request) (Info, error) {
 
 func (s *sender) request(h http.Header, messages [][]byte) request {
 	maps.Copy(h, s.binding)
-	r := request{method: http.MethodPost, header: h, idempotent: true, silence: s.silence}
+	r := request{method: http.MethodPost, header: h, idempotent: true, isUrgent: true, silence: s.silence}
 	if len(messages) > 0 {
 		r.body = s.bodyOf(messages)
 	}

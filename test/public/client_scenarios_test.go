@@ -44,6 +44,7 @@ type step struct {
 
 	Error, Others string
 	IsUnknown     bool
+	Creates       bool
 	IsDuplicate   bool
 	Text, Hex     string
 	Index         *uint64
@@ -262,6 +263,7 @@ func (s *scene) append(c *client.Client, st step) error {
 	options := client.AppendOptions{
 		ContentType: cmp.Or(st.ContentType, h["Content-Type"], "application/json"), Checkpoint: st.Checkpoint,
 		Labels: labelsOf(st.Labels), IfMatch: h["If-Match"], Seq: h["Stream-Seq"], Close: h["Stream-Closed"] == "true", ID: st.ID,
+		Create: st.Creates,
 	}
 	if st.ID == "" {
 		options.Producer = &client.Producer{ID: cmp.Or(h["Producer-Id"], rand.Text()), Epoch: epoch, Seq: seq}

@@ -1,0 +1,107 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mainstem/internal/tasks"
+)
+
+// behind returns a client with a credential and its own HTTP client, whose requests go to node.
+func behind(t *testing.T, node func(*http.Request) (http.Header, error)) *Client {
+	t.Helper()
+	c, err := New(Config{URL: "http://node.test:4437/v1/stream", Authorization: "Bearer key", RetryTimeout: time.Millisecond})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.http.Transport = roundTripFunc(func(r *http.Request) (*http.Response, error) {
+		h, err := node(r)
+		if err != nil {
+			return nil, err
+		}
+		return &http.Response{StatusCode: http.StatusNoContent, Header: h, Body: http.NoBody, Request: r}, nil
+	})
+	return c
+}
+
+func TestABurstWaitsForPlacesAndFailsTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var held atomic.Int64
+		c := behind(t, func(r *http.Request) (http.Header, error) {
+			if strings.HasSuffix(r.URL.Path, "/held") {
+				held.Add(1)
+				return nil, tasks.Sleep(r.Context(), time.Hour)
+			}
+			return http.Header{"Stream-Next-Offset": {"1"}, "Stream-Closed": {"true"}}, nil
+		})
+		start := time.Now()
+		var calls sync.WaitGroup
+		for range 5000 {
+			calls.Go(func() { _, _, _ = c.Create(t.Context(), "held", CreateOptions{}) })
+			calls.Go(func() { _, _ = c.Head(t.Context(), "held") })
+		}
+		synctest.Wait()
+		for _, err := range c.Follow(t.Context(), "live", Start) {
+			if err != nil || held.Load() != 2*placesMax || time.Since(start) > 0 {
+				t.Fatalf("got %v after %s, beside %d requests", err, time.Since(start), held.Load())
+			}
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := c.Append(ctx, "unsent", []byte("1"), AppendOptions{}); err == nil || errors.Is(err, ErrOutcomeUnknown) {
+			t.Fatalf("got %v, want a certain failure", err)
+		}
+		calls.Wait()
+		if took := time.Since(start); took > 2*silenceMax { // The last read has got its place just before the first timeout.
+			t.Fatalf("the calls have failed after %s", took)
+		}
+	})
+}
+
+func TestOnlyADirectConnectionCarriesBatches(t *testing.T) {
+	for name, c := range map[string]struct {
+		connection, direct string
+		wantsBatch         bool
+	}{
+		"direct":               {"keep-alive, Stream-Direct", "4437 *t", true},
+		"another port":         {"keep-alive, Stream-Direct", "4438 *t", false},
+		"a changed Connection": {"Stream-Direct", "4437 *t", false},
+		"an older node":        {"", "", false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var batches, singles, unknown atomic.Int64
+			client := behind(t, func(r *http.Request) (http.Header, error) {
+				time.Sleep(time.Millisecond)
+				if r.URL.Path == appendsPath {
+					batches.Add(1)
+					return nil, io.ErrUnexpectedEOF
+				}
+				singles.Add(1)
+				return http.Header{"Connection": {c.connection}, "Stream-Direct": {c.direct}}, nil
+			})
+			var calls sync.WaitGroup
+			for i := range 1000 {
+				calls.Go(func() {
+					_, err := client.Append(t.Context(), fmt.Sprint(i), []byte("1"), AppendOptions{ContentType: jsonType})
+					if errors.Is(err, ErrOutcomeUnknown) {
+						unknown.Add(1)
+					}
+				})
+			}
+			calls.Wait()
+			// An append without a producer or an ID must not follow its broken batch.
+			if (batches.Load() > 0) != c.wantsBatch || singles.Load()+unknown.Load() != 1000 || unknown.Load() < 2*batches.Load() {
+				t.Errorf("%s: got %d batches, %d single appends and %d unknown outcomes", name, batches.Load(), singles.Load(), unknown.Load())
+			}
+		})
+	}
+}
