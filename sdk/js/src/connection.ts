@@ -10,9 +10,11 @@ import {
   WrongUrlError,
 } from "./errors.ts"
 import { Failover } from "./failover.ts"
+import { Gate } from "./gate.ts"
 import { escapeName } from "./names.ts"
 import { type Reply, responseWith, WholeReply } from "./replies.ts"
 import { defaultRetryMs, isRepeatable, isTemporary, lacksReaders, pauseMs, uploadMs } from "./retries.ts"
+import { isServer } from "./runtime.ts"
 import { childOf, readableOf, sleep, unlessAborted, valuesOf } from "./streams.ts"
 import { times } from "./times.ts"
 
@@ -24,6 +26,8 @@ export interface ConnectionOptions {
    *
    * The client sends all requests to one node. It fails over to the next if a request fails, or if the node is silent
    * for 15 seconds (45 seconds during a live read). A large request gets more time.
+   *
+   * On a server, a burst of calls runs 64 reads and 64 writes at a time. Live reads and writers never wait for them.
    */
   url: string | URL | readonly (string | URL)[]
   /**
@@ -78,7 +82,8 @@ export interface ConnectionOptions {
    *
    * - **Batched appends.** While a client writes to eight or more streams, it sends their messages
    *   [in one request](http-api.md#append-to-many-streams). This saves CPU time, and delays a message by
-   *   up to 12 ms.
+   *   up to 12 ms. With a [direct connection](http-api.md#direct-tickets), all concurrent calls of `append`
+   *   share requests, without this delay.
    * - **Multiplexed reads.** A client's live reads [share one request](http-api.md#multiplexed-reads).
    *
    * If your custom `fetch` adds per-user credentials, such as a cookie, do not enable this option: a batch would send
@@ -96,6 +101,8 @@ export interface RequestOptions extends RequestInit {
   silenceMs?: number
   /** The request continues an operation, so the last result of the token function is sufficient. */
   keepsToken?: boolean
+  /** The request never waits behind a burst of calls. Live reads, `silenceMs` and `keepsToken` imply this. */
+  isUrgent?: boolean
 }
 
 /** The bytes from `start` to before `end`. */
@@ -123,6 +130,8 @@ export class Connection {
   readonly #options: ConnectionOptions
   readonly #failover: Failover
   readonly #credentials: Credentials | undefined
+  // For each node. Reads have their own gate, because they can wait for a write. A browser has its own limit.
+  readonly #gates: { read: Gate; write: Gate }[]
   #contacted = false
   #cannotStream = false
 
@@ -131,6 +140,7 @@ export class Connection {
     this.basePath = `/${options.basePath ?? "v1/stream"}/`.replace(/\/+/g, "/")
     this.#failover = new Failover(options.url, this.basePath)
     this.nodes = this.#failover.nodes
+    this.#gates = isServer() ? this.nodes.map(() => ({ read: new Gate(), write: new Gate() })) : []
     if (options.token) this.#credentials = new Credentials(options.token, options.tokenSeconds)
   }
 
@@ -236,14 +246,20 @@ export class Connection {
     const silenceMs = init.silenceMs ?? (live ? times.liveSilenceMs : times.silenceMs) + uploadMs(init.body, failures)
     const attempt = childOf(init.signal)
     const { signal } = attempt
+    const isUrgent = live || init.isUrgent || init.keepsToken || init.silenceMs
+    const isRead = (init.method ?? "GET") === "GET"
+    const gate = isUrgent ? undefined : this.#gates[node]?.[isRead ? "read" : "write"]
     let timer: ReturnType<typeof setTimeout>
     const watch = (heardAt = Date.now()) => {
       clearTimeout(timer)
       if (signal.aborted) return
       const restMs = heardAt + silenceMs - Date.now()
       if (restMs <= 0) this.#failover.leaveSilent(node)
-      if (restMs <= 0 || this.#failover.isAbandoned(node, heardAt, !!live)) attempt.abort(new Error("timeout"))
-      else timer = setTimeout(() => watch(heardAt), Math.min(times.beatMs, restMs))
+      if (restMs <= 0 || this.#failover.isAbandoned(node, heardAt, !!live)) {
+        const timeout = new Error("timeout")
+        gate?.reject(timeout)
+        attempt.abort(timeout)
+      } else timer = setTimeout(() => watch(heardAt), Math.min(times.beatMs, restMs))
     }
     signal.addEventListener("abort", () => clearTimeout(timer))
 
@@ -263,6 +279,8 @@ export class Connection {
     let response: Response | undefined
     try {
       if (this.#cannotStream && live === "sse") throw cannotStream()
+      // A read can wait for the creation of its stream, and must not hold up the others for so long.
+      if (gate) await unlessAborted(gate.enter(signal, isRead ? times.patienceMs : times.outageMs), signal)
       watch()
       response = await unlessAborted((this.#options.fetch ?? fetch)(url, { ...init, signal }), signal)
       this.#contacted = true

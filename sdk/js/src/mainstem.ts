@@ -23,7 +23,8 @@ export interface AppendOptions extends WriteOptions {
   /**
    * Creates the stream if it does not exist. Pass `true`, or the options of `mainstem.create`. With `false`,
    * an append to a missing stream throws a `NotFoundError`, even if a rule with `create_on_append` matches
-   * its name.
+   * its name. Unless the options have `labels` or `headers`, the append
+   * [creates the stream](http-api.md#create-on-append) without a further request.
    *
    * @defaultValue only a [rule](guides/rules.md) creates the stream.
    */
@@ -172,10 +173,10 @@ export class Mainstem extends Reader {
    * and returns the first message's index.
    */
   async appendAll(name: string, messages: unknown[], options: AppendOptions = {}): Promise<number | undefined> {
-    const settings = options.create === true ? {} : options.create
+    const settings = options.create === true ? {} : options.create || undefined
     const contentType = contentTypeOf(options, settings ? contentTypeOf(settings) : jsonType)
     // With only a header, other values remain a JSON array, as programs for types such as application/ld+json expect.
-    const hasOption = options.contentType ?? (settings && settings.contentType)
+    const hasOption = options.contentType ?? settings?.contentType
     const isRaw = messages.every(isTextOrBytes) && !/\+json\b/i.test(contentType)
     const isArray = !hasOption && !isJson(contentType) && !isRaw
     const encoded = encodeAll(isArray ? [bodyOf(messages.map(encode))] : messages, contentType)
@@ -198,7 +199,10 @@ export class Mainstem extends Reader {
       })
       this.#producers.set(key, producer)
     }
-    const create = settings ? () => this.create(name, { ...settings, contentType }).catch(ignoreExisting) : undefined
+    const create = settings && {
+      header: this.#sharing.canCreate ? createHeaderOf(settings) : undefined,
+      put: () => this.create(name, { ...settings, contentType }).catch(ignoreExisting),
+    }
     return producer.add(encoded, { headers, callerHeaders, create, id, collect: options.collect })
   }
 
@@ -414,4 +418,10 @@ export class Mainstem extends Reader {
         throw new ConflictError(`${name} exists and is closed. Use a new name, or delete the stream first.`, error)
       })
   }
+}
+
+/** Returns the value of `Stream-Create`, unless only a PUT can express the options. */
+function createHeaderOf({ ttlSeconds, labels, headers }: CreateOptions): string | undefined {
+  if (labels || headers) return undefined
+  return ttlSeconds === undefined ? "true" : `ttl=${ttlSeconds}`
 }

@@ -4,7 +4,8 @@ import { InvalidRequestError, MainstemError, NotFoundError, shareWithCopies } fr
 import { labelHeaders, type LabelOptions } from "./labels.ts"
 import { checkConfirmed, IdList } from "./message-ids.ts"
 import { bodyOf, bytesOf, type Encoded, isJson, jsonType } from "./payload.ts"
-import { isWorker, type Sharing, type Stored } from "./sharing.ts"
+import { isWorker } from "./runtime.ts"
+import type { Sharing, Stored } from "./sharing.ts"
 import { within } from "./streams.ts"
 import { times } from "./times.ts"
 
@@ -60,12 +61,15 @@ export interface AddOptions {
   headers: Record<string, string>
   /** The headers of the caller, from `checkedHeaders`. They never apply to the messages of a call without them. */
   callerHeaders?: Record<string, string>
-  /** Creates the stream if the append does not find it. */
-  create?: (() => Promise<unknown>) | undefined
+  /** Creates a missing stream: with `header` as `Stream-Create`, or with `put` if the append does not find it. */
+  create?: { header: string | undefined; put: () => Promise<unknown> } | undefined
   collect?: boolean | undefined
   /** The message ID of the call, from `escapeId`. */
   id?: string | undefined
 }
+
+/** `nextIndex` is the number of the message after the append. */
+type Outcome = Partial<Stored> & { error?: Error }
 
 interface Append {
   messages: Encoded[]
@@ -83,10 +87,9 @@ interface Append {
   isHeld?: boolean
   wasCollected?: boolean
   isSent?: boolean
-  /** `nextIndex` is the number of the message after this append. */
-  outcome?: Partial<Stored> & { error?: Error }
-  /** The wait that the callers of collected messages share. */
-  collected?: Promise<NonNullable<Append["outcome"]>>
+  outcome?: Outcome
+  /** The wait that its callers share. */
+  settled?: Promise<Outcome>
   /** Wakes the callers. */
   waiters: Set<() => void>
 }
@@ -155,8 +158,8 @@ export class Producer {
   }
 
   /** Queues messages for one append, and returns the number of the first one when they are stored. */
-  async add(messages: Encoded[], options: AddOptions): Promise<number | undefined> {
-    if (this.#error) throw this.#error
+  add(messages: Encoded[], options: AddOptions): Promise<number | undefined> {
+    if (this.#error) return Promise.reject(this.#error)
     const { headers, callerHeaders = {}, create, collect, id } = options
     const callerKey = JSON.stringify(callerHeaders)
     const isAlone = Object.keys(callerHeaders).some((name) => /^(If|Stream|Producer)-/.test(name))
@@ -185,15 +188,8 @@ export class Producer {
     append.create ??= create
     this.backlog += length
     Object.assign(append.headers, callerHeaders, headers)
-    const sharesWait = append.isHeld && !this.#options.isShared
-    const { nextIndex, duplicates, error } = await (sharesWait
-      ? (append.collected ??= this.#outcomeOf(append))
-      : this.#outcomeOf(append))
-    if (error) throw error
-    if (duplicates?.[call]) return undefined
-    if (nextIndex === undefined) return id ? noIndex : undefined
-    if (isBytes) return nextIndex - 1 // Such a stream counts appends.
-    return nextIndex - (append.ids?.storedFrom(call, duplicates!) ?? append.messages.length - position)
+    const settled = this.#mayLoseSender ? this.#outcomeOf(append) : (append.settled ??= this.#outcomeOf(append))
+    return resultOf(settled, append, isBytes ? undefined : position, call)
   }
 
   /** Sends the collected messages, and waits until all messages are stored. */
@@ -226,7 +222,7 @@ export class Producer {
     append.waiters.forEach((wake) => wake())
   }
 
-  async #outcomeOf(append: Append): Promise<NonNullable<Append["outcome"]>> {
+  async #outcomeOf(append: Append): Promise<Outcome> {
     for (let isAbandoned = false; !append.outcome;) {
       const first = this.#appends[0]!
       const pulses = this.#pulses
@@ -252,8 +248,9 @@ export class Producer {
     append.isSent = true
     append.isHeld = false
     this.#pulses++
-    const pulse = setInterval(() => this.#pulses++, times.momentMs) // shows the other callers that this one is alive
-    const outcome: Append["outcome"] = await this.#post(append).then(
+    // It shows the other callers that this one is alive.
+    const pulse = this.#mayLoseSender ? setInterval(() => this.#pulses++, times.momentMs) : undefined
+    const outcome: Outcome = await this.#post(append).then(
       // The response to a duplicate (204) has the current end of the stream, which other clients can have moved.
       (stored) => (this.#options.isShared && stored.status === 204 && !append.ids ? {} : stored),
       async (error: Error) => ({ error: (await this.#options.explain?.(error)) ?? error }),
@@ -277,16 +274,17 @@ export class Producer {
     this.#seq = 0
   }
 
-  #settle(append: Append, outcome: Append["outcome"]): void {
+  #settle(append: Append, outcome: Outcome): void {
     append.outcome = outcome
     this.backlog -= append.length
     append.waiters.forEach((wake) => wake())
   }
 
   async #post(append: Append): Promise<Stored> {
-    const create = this.#seq === 0 && append.create
+    const create = this.#seq === 0 ? append.create : undefined
     const headers = {
       "Content-Type": jsonType,
+      ...(create?.header && { "Stream-Create": create.header }),
       ...append.headers,
       ...this.#options.headers,
       ...(append.ids ? { "Stream-Message-Ids": append.ids.header } : !hasOwnProducer(append) && this.headers),
@@ -302,10 +300,22 @@ export class Producer {
     const post = append.ids ? () => store().then(checkConfirmed) : store
     return post().catch(async (error: unknown) => {
       if (!create || !(error instanceof NotFoundError)) throw error
-      await create()
+      await create.put()
       return post()
     })
   }
+}
+
+// Returns the index for one call, whose first message has `position` in a JSON append. A waiting call keeps only these
+// arguments in memory.
+function resultOf(settled: Promise<Outcome>, append: Append, position: number | undefined, call: number) {
+  return settled.then(({ nextIndex, duplicates, error }) => {
+    if (error) throw error
+    if (duplicates?.[call]) return undefined
+    if (nextIndex === undefined) return append.ids ? noIndex : undefined
+    if (position === undefined) return nextIndex - 1 // Such a stream counts appends.
+    return nextIndex - (append.ids?.storedFrom(call, duplicates!) ?? append.messages.length - position)
+  })
 }
 
 // The checkpoint and the labels of a duplicate must not take effect with the messages of another call.

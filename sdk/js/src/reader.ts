@@ -597,7 +597,7 @@ export class Reader {
 
   // SSE turns each line end into LF, so text comes from long-polls.
   async *#polled<T>(reading: Reading, signal: AbortSignal, keepsToken: boolean): AsyncGenerator<Batch<T>, void> {
-    yield* this.#stored<T>(reading, { signal, keepsToken })
+    yield* this.#stored<T>(reading, { signal, keepsToken, isUrgent: true })
     if (!reading.persistent) await whileHidden(signal)
     for (;;) {
       const batch = await this.#next<T>(reading, { signal, keepsToken: true }, "&live=long-poll")
@@ -617,7 +617,10 @@ export class Reader {
   async *#live<T>(reading: Reading, signal: AbortSignal): AsyncGenerator<Batch<T>> {
     const { name, isText } = reading
     // A rule can let a read wait for the stream. Its repetition from "now" would skip the first messages.
-    if (reading.offset === "now") reading.offset = (await this.info(name, { signal }))?.offset ?? "-1"
+    if (reading.offset === "now") {
+      const end = this.connection.stream(name, { signal, headers: noRules, isUrgent: true }, "?offset=now")
+      reading.offset = (await end.then(infoOf, ignore(NotFoundError)))?.offset ?? "-1"
+    }
     const read: LiveRead<Batch<T>> = {
       alone: (end, keepsToken) => (isText ? this.#polled(reading, end, keepsToken) : this.#session(reading, end)),
       poll: async (init) => {
@@ -657,7 +660,8 @@ export class Reader {
     }
     let connecting: Promise<Reply> | undefined
     for (let keepsToken = false; !connecting; keepsToken = true) {
-      const batch = await batchOf<T>(await this.connection.stream(name, { signal, keepsToken }, query()), { name })
+      const stored = await this.connection.stream(name, { signal, keepsToken, isUrgent: true }, query())
+      const batch = await batchOf<T>(stored, { name })
       offset = batch.offset
       // The connection opens while the caller works on the stored messages.
       if (batch.upToDate && !batch.closed) {

@@ -4,7 +4,8 @@ import type { Connection, ConnectionOptions } from "./connection.ts"
 import { escapeName } from "./names.ts"
 import { infoOf } from "./reader.ts"
 import type { Reply } from "./replies.ts"
-import { noop } from "./streams.ts"
+import { isServer, isWorker } from "./runtime.ts"
+import { noop, within } from "./streams.ts"
 import { times, writeTimes } from "./times.ts"
 
 /** An append of a producer. */
@@ -28,6 +29,9 @@ export interface Stored {
   /** For each message ID, whether it was a duplicate. */
   duplicates: boolean[] | undefined
 }
+
+/** Sends an append as a single request with these headers. */
+type Alone = (headers: Record<string, string>) => Promise<Reply>
 
 /** What is known about one producer of one stream. The times are those of `performance.now`. */
 interface Lane {
@@ -61,14 +65,14 @@ const partsMax = 256
 const lengthMax = 128 * 1024
 const bodyLengthMax = 16 * 1024
 
-const runtime = globalThis as Partial<Pick<typeof globalThis, "process" | "navigator" | "setImmediate">>
+// With more calls in flight, a wait for the direct ticket is faster than a request for each.
+const callsAloneMax = 8
 
-/** Cloudflare Workers end all work of an incoming request with its response. */
-export const isWorker = (): boolean => runtime.navigator?.userAgent === "Cloudflare-Workers"
+const runtime = globalThis as Partial<Pick<typeof globalThis, "setImmediate">>
 
 /**
  * Sends the appends of many streams in shared requests. An append needs a ticket for that, which a node returns for a
- * single append.
+ * single append. It is for one stream, unless the node also returns a direct ticket.
  *
  * A shared request is sent once. Each append that it does not store is sent again alone, which its producer headers
  * or IDs make safe. Errors and repetitions thus remain with the single requests.
@@ -76,9 +80,18 @@ export const isWorker = (): boolean => runtime.navigator?.userAgent === "Cloudfl
 export class Sharing {
   /** The appends of different callers may travel in one request. */
   readonly isAllowed: boolean
+  /** An append can create its stream in place of a PUT. */
+  readonly canCreate: boolean
   readonly #connection: Connection
   readonly #isPossible: boolean
+  // Without its own token, a client can have that of a proxy.
+  readonly #hasToken: boolean
   readonly #lanes = new Map<string, Lane>()
+  // The direct ticket of the last response that could have one. It is `undefined` before the first response.
+  #direct: { ticket: string; renewAt: number } | null | undefined
+  // Ends with a request for a direct ticket.
+  #asking: Promise<unknown> | undefined
+  #calls = 0
   #activeLanes = 0
   #countedAt = 0
   #parts: Part[] = []
@@ -95,9 +108,11 @@ export class Sharing {
     this.#connection = connection
     this.isAllowed = options.sharedRequests ?? !options.fetch
     // In Cloudflare Workers, an incoming request cannot send for another. In a browser, CORS can refuse Stream-Ticket.
-    const isServer = !!runtime.process?.versions?.node && !isWorker()
     const affectsAppends = Object.keys(options.headers ?? {}).some((name) => /^(stream|if)-/i.test(name))
-    this.#isPossible = this.isAllowed && isServer && !affectsAppends && !path.startsWith(connection.basePath)
+    this.#isPossible = this.isAllowed && isServer() && !affectsAppends && !path.startsWith(connection.basePath)
+    this.canCreate = (isServer() || isWorker()) && !affectsAppends
+    if (!options.token) this.#direct = null
+    this.#hasToken = !!options.token
   }
 
   /**
@@ -116,9 +131,42 @@ export class Sharing {
     return tick
   }
 
-  /** Stores an append. `alone` sends it as a single request with the given headers. */
-  async store(post: Post, alone: (headers: Record<string, string>) => Promise<Reply>): Promise<Stored> {
-    if (!this.#isPossible || post.isAlone || !fitsPart(post)) return storedOf(await alone(post.headers))
+  /** Stores an append. */
+  store(post: Post, alone: Alone): Promise<Stored> {
+    if (!this.#isPossible || post.isAlone || !fitsPart(post)) return alone(post.headers).then(storedOf)
+    return post.keepsToken || this.#direct === null ? this.#storeInLane(post, alone) : this.#storeDirectly(post, alone)
+  }
+
+  // The calls of one turn of the event loop share a request. A call without company goes alone at once.
+  async #storeDirectly(post: Post, alone: Alone): Promise<Stored> {
+    const isCrowded = this.#calls++ >= callsAloneMax
+    try {
+      if (isCrowded && this.#asking) await this.#asking
+      const direct = this.#direct
+      const now = performance.now()
+      if (!direct || now >= direct.renewAt) {
+        const asked = this.#ask(post, alone)
+        this.#asking ??= within(times.beatMs, asked).then(() => (this.#asking = undefined))
+        return storedOf(await asked)
+      }
+      const shares = this.#calls > 1 && now >= this.#pausedUntil
+      const result = shares ? await this.#add(post, direct.ticket, true) : undefined
+      if (result?.problem?.reason?.startsWith("TICKET_")) direct.renewAt = 0
+      return storedPartOf(result) ?? storedOf(await alone(post.headers))
+    } finally {
+      this.#calls--
+    }
+  }
+
+  // Sends a single append that asks for tickets.
+  async #ask(post: Post, alone: Alone): Promise<Reply> {
+    const response = await alone({ ...post.headers, "Stream-Ticket": "new" })
+    const ticket = this.#hasToken && directTicketOf(response)
+    this.#direct = ticket ? { ticket, renewAt: performance.now() + writeTimes.ticketMs } : null
+    return response
+  }
+
+  async #storeInLane(post: Post, alone: Alone): Promise<Stored> {
     const now = performance.now()
     const lane = this.#laneOf(post, now)
     lane.streak = !post.wasQueued && now - lane.respondedAt < writeTimes.followMs ? lane.streak + 1 : 0
@@ -126,9 +174,8 @@ export class Sharing {
     try {
       if (shares && lane.ticket && now < lane.renewAt) {
         const result = await this.#add(post, lane.ticket, post.wasCollected || lane.streak >= 2)
-        if (result?.status === 200 || result?.status === 204) {
-          return { status: result.status, nextIndex: result.next_index, duplicates: duplicatesOf(result.duplicate) }
-        }
+        const stored = storedPartOf(result)
+        if (stored) return stored
         if (result) {
           lane.ticket = null
           // A proxy sends this stream to another cluster, changes its name, or adds another credential for its path.
@@ -137,7 +184,7 @@ export class Sharing {
         }
       }
       if (!shares || now < lane.renewAt) return storedOf(await alone(post.headers))
-      const response = await alone({ ...post.headers, "Stream-Ticket": "new" })
+      const response = await this.#ask(post, alone)
       lane.ticket = response.headers.get("Stream-Ticket")
       lane.renewAt = now + writeTimes.ticketMs
       return storedOf(response)
@@ -202,6 +249,7 @@ export class Sharing {
         headers: { "Content-Type": "application/json" },
         body: JSON.stringify(parts.map(fieldsOf)),
         keepsToken: parts.every(({ post }) => post.keepsToken),
+        isUrgent: parts.some(({ post }) => post.keepsToken),
         redirect: "manual",
       })
       .catch(noop)
@@ -218,11 +266,17 @@ export class Sharing {
   }
 }
 
-// Rules never apply to a part.
+// A proxy that adds no header has another port, or changes Connection, which is only for one hop.
+function directTicketOf({ url, headers }: Reply): string | undefined {
+  if (headers.get("Connection") !== "keep-alive, Stream-Direct") return undefined
+  const [port, ticket] = headers.get("Stream-Direct")?.split(" ") ?? []
+  return port === (new URL(url).port || (url.startsWith("https:") ? "443" : "80")) ? ticket : undefined
+}
+
 function fitsPart({ headers, body }: Post): boolean {
   if (!body || body.length > bodyLengthMax || headers["Content-Type"] !== "application/json") return false
   return Object.keys(headers).every((name) =>
-    /^(Content-Type|Producer-\w+|Stream-(Incarnation|Rules|Message-Ids))$/.test(name),
+    /^(Content-Type|Producer-\w+|Stream-(Incarnation|Rules|Create|Message-Ids))$/.test(name),
   )
 }
 
@@ -237,8 +291,15 @@ function fieldsOf({ post: { name, headers, body }, ticket }: Part): object {
     }),
     message_ids: headers["Stream-Message-Ids"],
     incarnation: headers["Stream-Incarnation"],
+    // Only with a direct ticket can a part create its stream. Release 0.7.0 refuses these fields.
+    ...(ticket.startsWith("*") && { create: headers["Stream-Create"], rules: headers["Stream-Rules"] }),
     body,
   }
+}
+
+function storedPartOf(result: PartResult | undefined): Stored | undefined {
+  if (result?.status !== 200 && result?.status !== 204) return undefined
+  return { status: result.status, nextIndex: result.next_index, duplicates: duplicatesOf(result.duplicate) }
 }
 
 function storedOf(response: Reply): Stored {
