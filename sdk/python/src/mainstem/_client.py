@@ -19,9 +19,9 @@ from ._credentials import Token
 from ._labels import LabelFilter, Labels, label_headers
 from ._messages import JSON_TYPE, array_of, checkpoint_headers, encode, encode_as, escape_id, is_json, listed
 from ._names import escape_name, key_of
-from ._producer import Producer
+from ._producer import Creation, Producer
 from ._reader import Batch, Folder, Page, Position, StreamEntry, StreamInfo
-from ._sharing import Sharing
+from ._sharing import Direct, Sharing
 from ._webhooks import Wake, WebhookVerifier
 from ._writer import Lease, Writer, WriterContext
 from .errors import ClosedError, ConflictError, InvalidRequestError, NotFoundError
@@ -52,6 +52,7 @@ class _Local:
     def __init__(self, cluster: Cluster) -> None:
         self.connection = Connection(cluster)
         self.sharing = Sharing(self.connection)
+        self._direct = Direct(self.connection)
         self.webhooks = WebhookVerifier(self.connection)
         # Only streams with appends in flight have a producer. All producers have one ID, because a stream stores each
         # ID, and each has a higher epoch than the previous one, so it can begin at sequence number 0.
@@ -69,6 +70,7 @@ class _Local:
                 headers={"Producer-Id": self._producer_id},
                 on_idle=lambda _: self._producers.pop(key),
                 epochs=self._epochs,
+                direct=self._direct,
             )
         return self._producers[key]
 
@@ -84,7 +86,8 @@ class Mainstem:
     mainstem = Mainstem(urls, token=os.environ.get("DS_TOKEN"))
     ```
 
-    The client connects directly, and ignores proxy environment variables.
+    The client connects directly, and ignores proxy environment variables. A burst of calls runs 64 reads and 64 writes
+    at a time. Live reads and writers never wait for them.
 
     Args:
         token: An API key or a token, without the `Bearer` prefix. For a token that expires, pass a function that
@@ -249,6 +252,8 @@ class Mainstem:
         It returns the message's index. If the client retries after a lost response, the message is still stored once,
         but the result is `None`.
 
+        With a [direct connection](http-api.md#direct-tickets), concurrent calls for different streams share requests.
+
         Concurrent calls for one stream are batched in call order. If a call fails, those queued behind it fail too,
         unless only its condition was rejected. A cancelled call may still store its message. A call with an invalid
         argument is never queued, so it fails alone.
@@ -266,9 +271,9 @@ class Mainstem:
                 A compacted stream has no indexes, so a call with a new ID returns -1.
             content_type: The content type for a non-JSON stream, such as `"text/plain"`. The message is then a `str`
                 or `bytes`, and is stored unchanged. `create` uses this type too.
-            create: With `True`, the client creates the stream if it is missing. With `None`, a missing stream raises
-                `NotFoundError`, unless a [rule](guides/rules.md) with `create_on_append` creates it. With `False`,
-                it raises even if such a rule exists.
+            create: With `True`, the append [creates the stream](http-api.md#create-on-append) if it is missing. With
+                `None`, a missing stream raises `NotFoundError`, unless a [rule](guides/rules.md) with
+                `create_on_append` creates it. With `False`, it raises even if such a rule exists.
             ttl_seconds: The TTL of the stream if this call creates it. It needs `create=True`.
             checkpoint: Names this message's position, so that a [read can start there](#checkpoint-of-messages).
             labels: Labels to update atomically with the append.
@@ -337,8 +342,12 @@ class Mainstem:
                 if error.reason in ("PATH_SOFT_DELETED", "FOLDER_BLOCKED"):
                     raise
 
+        creation = None
+        if create:
+            value = f"ttl={settings['Stream-TTL']}" if settings else "true"
+            creation = Creation({} if self._cluster.has_stream_headers else {"Stream-Create": value}, put)
         return await local.producer(name).add(
-            texts, all_headers, create=put if create else None, alone=bool(headers), content_type=kind, id=escaped_id
+            texts, all_headers, create=creation, alone=bool(headers), content_type=kind, id=escaped_id
         )
 
     async def set_labels(self, name: str, labels: Labels) -> None:
@@ -581,11 +590,18 @@ class Mainstem:
                 ```
             without_label: Omits the streams that have a label with this key.
         """
-        path = _reader.list_path(prefix, shallow, labels, without_label)
-        async with aclosing(_reader.listings(self._connection, path)) as pages:
+        async with aclosing(self._listings(prefix, shallow, labels, without_label)) as pages:
             async for page in pages:
                 for entry in page["streams"]:
                     yield _reader.entry_of(entry)
+
+    async def _listings(
+        self, prefix: str, shallow: bool, labels: LabelFilter | None, without_label: str | None
+    ) -> AsyncGenerator[Any, None]:
+        path = _reader.list_path(prefix, shallow, labels, without_label)
+        async with aclosing(_reader.listings(self._connection, path)) as pages:
+            async for page in pages:
+                yield page
 
     async def follow(
         self,

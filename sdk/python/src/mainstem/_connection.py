@@ -14,6 +14,7 @@ import weakref
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextvars import ContextVar, copy_context
 from dataclasses import dataclass, field, replace
+from functools import partial
 from ssl import SSLContext, SSLError
 from typing import Any, TypeVar
 
@@ -24,6 +25,7 @@ from . import _times
 from ._credentials import Credentials, Token, checked
 from ._messages import decode
 from ._names import escape_name
+from ._tasks import Gate
 from .errors import (
     URL_REMEDY,
     AuthenticationError,
@@ -76,6 +78,13 @@ class Request:
     is_once: bool = False
     # The caller needs only these bytes of a response with status 200, so the others are not received.
     part: range | None = None
+    # The request belongs to a live read, to a writer or to a consumer's lease.
+    is_urgent: bool = False
+
+    def can_wait(self) -> bool:
+        """Reports whether the request may wait behind a burst of calls. That of an impatient task does not."""
+        is_urgent = self.is_urgent or self.is_live or self.is_long_poll or self.keeps_token or self.has_token
+        return not is_urgent and self.silence_seconds == seconds_max.get() == math.inf
 
 
 @dataclass
@@ -151,6 +160,9 @@ class Cluster:
         self.token_function = token if callable(token) else None
         if token and not callable(token):
             self.headers["Authorization"] = f"Bearer {checked(token)}"
+        self.has_token = bool(token) or "Authorization" in self.headers
+        # Such headers have an effect on each append and on each PUT.
+        self.has_stream_headers = any(re.match("Stream-|If-", name) for name in self.headers)
         if not (isinstance(token_seconds, int | float) and token_seconds >= 0):
             raise InvalidRequestError("token_seconds is negative or no number. Pass 0 or more.")
         self.token_seconds = token_seconds
@@ -197,6 +209,8 @@ class Connection:
         self._tries: dict[asyncio.Task[Response], int] = {}
         self._live_reads: dict[aiohttp.ClientResponse, int] = {}
         self._last_slot = 0.0
+        # For each node. Reads have their own gate, because they can wait for a write.
+        self._gates = [(Gate(), Gate()) for _ in cluster.nodes]
         _connections.add(self)
 
     def start(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
@@ -225,8 +239,7 @@ class Connection:
 
     async def stream(self, request: Request) -> Response:
         """Sends a request for a stream, and raises an error unless it succeeds."""
-        has_token = self._credentials or "Authorization" in self.cluster.headers
-        if request.method == "GET" and not request.is_live and not has_token:
+        if request.method == "GET" and not request.is_live and not self.cluster.has_token:
             # A shared cache may keep these responses, and would show an old end of the stream as the current one. Many
             # caches ignore the Cache-Control of a request.
             request = replace(request, path=f"{request.path}&cursor={int.from_bytes(os.urandom(6), 'big')}")
@@ -319,7 +332,10 @@ class Connection:
         self._session = self._session or await anext(self._lifetime)
         rate = _SLOWEST_BYTES_PER_SECOND if is_repeated else _SLOW_BYTES_PER_SECOND
         hidden_seconds = min(len(request.body), _HIDDEN_BYTES_MAX) / rate
-        one_try = self.start(self._exchange(self._session, node, request, headers, hidden_seconds, progress))
+        exchange = partial(self._exchange, self._session, node, request, headers, hidden_seconds, progress)
+        is_read = request.method == "GET"
+        gate = self._gates[node][is_read]
+        one_try = self.start(gate.run(exchange, is_read=is_read) if request.can_wait() else exchange())
         self._tries[one_try] = node
         try:
             await asyncio.wait([one_try])

@@ -5,11 +5,11 @@ import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 from ._connection import Connection, Request, Response, closed_client
 from ._messages import JSON_TYPE, body_of, is_json
-from ._sharing import Lane
+from ._sharing import Direct, Lane
 from .errors import InvalidRequestError, MainstemError, NotFoundError
 
 # An append grows up to this size. A larger message is sent alone.
@@ -25,6 +25,13 @@ _CONDITION_REASONS = ("TAIL_MOVED", "CONDITION_FAILED", "STREAM_REPLACED", "SEQU
 Stored = asyncio.Future[int | None]
 
 
+class Creation(NamedTuple):
+    """Creates a missing stream: with the `headers` of the append, or with `put` if the append does not find it."""
+
+    headers: Mapping[str, str]
+    put: Callable[[], Awaitable[object]]
+
+
 @dataclass
 class _Append:
     content_type: str
@@ -34,8 +41,7 @@ class _Append:
     messages: list[bytes] = field(default_factory=list)
     size: int = 0
     headers: dict[str, str] = field(default_factory=dict)
-    # Creates the stream if the append does not find it.
-    create: Callable[[], Awaitable[object]] | None = None
+    create: Creation | None = None
     # The append takes no further messages.
     is_complete: bool = False
     # The append has headers of its only caller, such as a condition.
@@ -111,6 +117,7 @@ class Producer:
         explain: Callable[[Exception], Awaitable[Exception]] | None = None,
         epochs: Iterator[int] | None = None,
         lane: Lane | None = None,
+        direct: Direct | None = None,
         content_type: str = JSON_TYPE,
     ) -> None:
         """`headers` has the ID, and without `epochs` also the epoch.
@@ -139,6 +146,7 @@ class Producer:
         self._is_shared = epochs is not None
         self._epochs = epochs
         self._lane = lane
+        self._direct = direct
         self._content_type = content_type
         # The appends without an outcome. Only the first one can be in flight.
         self._appends: deque[_Append] = deque()
@@ -157,7 +165,7 @@ class Producer:
         messages: list[bytes],
         headers: Mapping[str, str],
         *,
-        create: Callable[[], Awaitable[object]] | None = None,
+        create: Creation | None = None,
         alone: bool = False,
         content_type: str = "",
         id: str = "",
@@ -309,7 +317,8 @@ class Producer:
                 stored.set_result(indexes[call])
 
     async def _post(self, append: _Append, *, is_busy: bool) -> Response:
-        headers = {**append.headers, "Content-Type": append.content_type}
+        create = None if self.seq else append.create
+        headers = {**(create.headers if create else {}), **append.headers, "Content-Type": append.content_type}
         if append.ids:
             headers["Stream-Message-Ids"] = append.ids
         elif not append.has_own_producer:
@@ -319,19 +328,19 @@ class Producer:
         if self._lane:
             response = await self._lane.store(headers, request.body) if self._is_part(append) else None
             return response or await self._lane.send_alone(request, is_busy=is_busy)
-        send = self._send_with_ids if append.ids else self._connection.stream
         try:
-            return await send(request)
+            return await self._store(append, request)
         except NotFoundError:
-            if self.seq or not append.create:
+            if not create:
                 raise
-        await append.create()
-        return await send(request)
+        await create.put()
+        return await self._store(append, request)
 
-    # A proxy can drop the header with the IDs.
-    async def _send_with_ids(self, request: Request) -> Response:
-        response = await self._connection.stream(request)
-        if "Stream-Duplicate" not in response.headers:
+    async def _store(self, append: _Append, request: Request) -> Response:
+        send = self._direct.append if self._direct and not append.is_alone else self._connection.stream
+        response = await send(request)
+        # A proxy can drop the header with the IDs.
+        if append.ids and "Stream-Duplicate" not in response.headers:
             raise InvalidRequestError(
                 "The append was stored, but the server has not confirmed its ID, so it may be a duplicate. "
                 "Let each proxy pass Stream-Message-Ids and Stream-Duplicate."

@@ -213,6 +213,7 @@ async def batches(
     while True:
         query = f"offset={quote(offset, errors='replace')}" + ("&live=long-poll" if is_polling else "")
         request = Request("GET", f"{path}?{query}", headers or {}, is_long_poll=is_polling, keeps_token=is_polling)
+        request.is_urgent = live
         batch = batch_of(await connection.stream(request), name, is_text)
         offset = batch.offset
         yield batch
@@ -323,8 +324,11 @@ def list_path(prefix: str, shallow: bool = False, labels: LabelFilter | None = N
     return f"/v1/streams?prefix={query}&delimiter=/" if shallow else f"/v1/streams?prefix={query}"
 
 
+_ENTRY_FIELDS = [each.name for each in fields(StreamEntry)]
+
+
 def entry_of(data: Any) -> StreamEntry:
-    values = {each.name: data.get(each.name) for each in fields(StreamEntry)}
+    values = {name: data.get(name) for name in _ENTRY_FIELDS}
     values["labels"] = values["labels"] or {}
     return StreamEntry(**values)
 
@@ -359,7 +363,7 @@ def page_of(response: Response, name: str) -> Page:
 
 # A rule can let a read wait for the stream. Its repetition from "now" would skip the first messages.
 async def _end_of(connection: Connection, name: str) -> str:
-    request = Request("GET", f"{connection.path_of(name)}?offset=now", NO_RULES)
+    request = Request("GET", f"{connection.path_of(name)}?offset=now", NO_RULES, is_urgent=True)
     try:
         return info_of(await connection.stream(request)).offset
     except NotFoundError:

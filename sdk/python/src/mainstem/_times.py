@@ -22,6 +22,8 @@ RETRY_AFTER_SECONDS_MAX = 10
 # All live reads of a node end together. Each reader, and each follower of a folder, waits a random part of this time.
 READ_RECONNECT_SECONDS = 0.25
 FOLLOW_RECONNECT_SECONDS = 0.5
+# A slow read keeps the next read of a burst waiting for at most this time.
+PLACE_SECONDS = 5.0
 # A request that was on its way during an erase has usually arrived after this time.
 IN_FLIGHT_SECONDS = 0.5
 # Under gevent, `close` looks at this interval whether the thread of the event loop has exited.
@@ -86,6 +88,8 @@ COLLECT_SECONDS = 0.02
 SHARING_SECONDS = 1.0
 # A ticket is valid for 10 s. After a failure, a writer sends single appends for the same time.
 TICKET_SECONDS = 8.0
+# A burst of appends waits at most this time for the response that can bring a direct ticket.
+ASK_SECONDS = 1.0
 # While the writers of a blocking client share requests, its loop takes their tokens at this interval.
 DEFER_SECONDS = 0.025
 

@@ -31,9 +31,9 @@ from ._connection import impatiently
 from ._consumer.handler import BatchHandler, Handler, OnError
 from ._consumer.threads import ThreadedHandler, in_a_thread, run_until
 from ._credentials import Token
-from ._labels import Labels, label_headers
+from ._labels import LabelFilter, Labels, label_headers
 from ._messages import checkpoint_headers, is_one, listed
-from ._reader import Position, check_end
+from ._reader import Position, StreamEntry, check_end, entry_of
 from ._sources import values_of
 from ._threads import LoopThread, group_of_caller, result_of
 from .errors import InvalidRequestError, MainstemError
@@ -177,6 +177,14 @@ class Mainstem:
                 yield from batch.messages
                 check_end(batch, name)
 
+    def list(
+        self, prefix: str, *, shallow: bool = False, labels: LabelFilter | None = None, without_label: str | None = None
+    ) -> Generator[StreamEntry, None, None]:
+        """Like `mainstem.Mainstem.list`."""
+        with closing(self._thread.iterate(self._client._listings(prefix, shallow, labels, without_label))) as pages:
+            for page in pages:
+                yield from map(entry_of, page["streams"])
+
     def consume(
         self,
         name: str,
@@ -276,7 +284,6 @@ class Mainstem:
     read_bytes = _iterate(_client.Mainstem.read_bytes)
     page = _call(_client.Mainstem.page)
     info = _call(_client.Mainstem.info)
-    list = _iterate(_client.Mainstem.list)
     follow = _iterate(_client.Mainstem.follow)
     trim = _call(_client.Mainstem.trim)
     delete = _call(_client.Mainstem.delete)
