@@ -66,6 +66,10 @@ type ConsumeOptions struct {
 	// Shared lets all processes that run this consumer work at once. Each stream is leased to one of them at a time, so
 	// its messages stay in order. Without it, one process works while the others stand by.
 	Shared bool
+	// StreamsPerCall is the most streams in one call of a batch handler, each in order. Raise it if each stream has only
+	// a few messages. Concurrency then counts calls. A call's streams share its context and its RetryAfterError. After any
+	// other error, each gets a call of its own. The default is 1.
+	StreamsPerCall int
 	// Timeout limits one handler call. A call that exceeds it counts as a failed attempt, and its context ends. The
 	// default is no limit.
 	Timeout time.Duration
@@ -120,7 +124,7 @@ func Consume[T any](
 
 // ConsumeBatches is like Consume, but passes the handler up to batchSize consecutive messages of one stream in a single
 // call, for example for a bulk insert. It never waits to fill a batch. infos[i] describes messages[i]. A batchSize of 0
-// selects 100.
+// selects 100. With StreamsPerCall, a call covers several streams.
 //
 // If a call fails, OnError gets the error without info, and the worker retries with half as many messages until one
 // fails alone. After a timeout, it goes straight to single messages. Only the failure of a single message counts as an
@@ -163,8 +167,8 @@ func newConsumer[T any](
 		return nil, errors.New("the handler is nil; pass a function")
 	case batchSize < 0:
 		return nil, errors.New("batchSize is negative; pass 1 or more, or 0 for the default")
-	case options.Concurrency < 0 || options.Timeout < 0:
-		return nil, errors.New("the option Concurrency or Timeout is negative; use 0 for the default")
+	case options.Concurrency < 0 || options.StreamsPerCall < 0 || options.Timeout < 0:
+		return nil, errors.New("the option Concurrency, StreamsPerCall or Timeout is negative; use 0 for the default")
 	}
 	handle := func(ctx context.Context, texts [][]byte, infos []MessageInfo) (err error) {
 		defer func() {
@@ -181,9 +185,11 @@ func newConsumer[T any](
 		return handler(ctx, messages, infos)
 	}
 	options.Concurrency = cmp.Or(options.Concurrency, defaultConcurrency)
+	batchSize = cmp.Or(batchSize, defaultBatchSize)
+	options.StreamsPerCall = min(max(options.StreamsPerCall, 1), batchSize, leasesMax)
 	return &consumer{
 		client: c, name: name, url: c.base + "__ds/subscriptions/" + url.PathEscape(name), handle: handle,
-		callSize: cmp.Or(batchSize, defaultBatchSize), options: options, sharedSlots: newSlots(options.Concurrency),
+		callSize: batchSize, options: options, sharedSlots: newSlots(options.Concurrency),
 	}, nil
 }
 

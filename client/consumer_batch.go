@@ -1,13 +1,14 @@
 package client
 
 // The functions in this file run on the goroutine of a batch, without consumer.mu. They reach the state of the worker
-// only through consumer_results.go.
+// only through consumer_results.go and consumer_join.go.
 
 import (
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sort"
 	"strconv"
 	"time"
@@ -46,12 +47,21 @@ func (w *worker) runBatch(ctx context.Context, b *batch) {
 		if count > 1 {
 			count = w.suspects.limit(b.KeyPrefix, index, count)
 		}
-		err := w.call(ctx, b, index, messages[index-b.Index:][:count])
+		joined := w.join(b, count)
+		err := w.call(ctx, b, index, messages[index-b.Index:][:count], joined)
 		if err == nil {
 			index += count
 			continue
 		}
 		choseDelay := errors.As(err, new(*RetryAfterError))
+		if len(joined) > 0 && !choseDelay {
+			w.suspects.narrow(b.KeyPrefix, index, count, count)
+			w.split(b)
+			if ctx.Err() == nil {
+				w.report(fmt.Errorf("messages of %s and %d other streams: %w", b.Stream, len(joined), err), nil)
+			}
+			continue
+		}
 		if w.callSize > 1 && !choseDelay && ctx.Err() == nil {
 			w.suspects.narrow(b.KeyPrefix, index, count, narrowedSize(count, err))
 		}
@@ -65,13 +75,20 @@ func (w *worker) runBatch(ctx context.Context, b *batch) {
 }
 
 // call passes one or more messages to the handler. It abandons a call that outlasts its timeout by the grace period.
-func (w *worker) call(ctx context.Context, b *batch, index uint64, messages [][]byte) error {
+func (w *worker) call(ctx context.Context, b *batch, index uint64, messages [][]byte, joined []*batch) error {
 	if index == b.Index && b.Attempt > 1 {
 		ctx = WithCounts(ctx, b.Attempt, b.Crashes)
 	}
 	infos := make([]MessageInfo, len(messages))
 	for i := range infos {
 		infos[i] = b.infoAt(index + uint64(i))
+	}
+	messages = slices.Clip(messages) // An append must not overwrite the messages of other batches.
+	for _, other := range joined {
+		messages = append(messages, other.messages...)
+		for i := range other.messages {
+			infos = append(infos, other.infoAt(other.Index+uint64(i)))
+		}
 	}
 	if w.options.Timeout == 0 {
 		return w.handle(ctx, messages, infos)

@@ -1,6 +1,7 @@
 package client
 
-// A running batch reports its results to its worker through this file. Each function takes consumer.mu itself.
+// A running batch reports its results to its worker through this file and consumer_join.go.
+// Each function takes consumer.mu itself.
 
 import (
 	"context"
@@ -37,6 +38,9 @@ func (w *worker) advance(b *batch, index, end uint64) bool {
 		}
 	}
 	b.next = index
+	for _, other := range b.joined {
+		other.next = other.Index + uint64(len(other.messages))
+	}
 	if index == end {
 		return false
 	}
@@ -61,7 +65,9 @@ func (w *worker) fail(b *batch, err error, info *MessageInfo) {
 	w.mu.Lock()
 	counts := !b.isCancelled
 	if counts {
-		b.failure = f
+		for _, member := range b.members() {
+			member.failure = f
+		}
 	}
 	w.mu.Unlock()
 	if counts && f.delay == 0 {
@@ -81,16 +87,18 @@ func (w *worker) deny(err error) {
 func (w *worker) finish(b *batch) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.slots.strays[b.Stream] == b {
-		delete(w.slots.strays, b.Stream)
-		w.endAt = min(w.endAt, w.now()) // The next request asks for the free slot.
+	for _, member := range b.members() {
+		if w.slots.strays[member.Stream] == member {
+			delete(w.slots.strays, member.Stream)
+			w.endAt = min(w.endAt, w.now()) // The next request asks for the free slot.
+		}
+		w.end(member)
 	}
 	elapsed := w.now() - b.since
 	if b.failure.text != "" {
 		elapsed = consumerBeat
 	}
 	w.pace.record(b.next-b.Index, elapsed)
-	w.end(b)
 	w.dispatch(w.now())
 	if len(w.queue) == 0 {
 		w.changed.Request()
@@ -101,9 +109,11 @@ func (w *worker) finish(b *batch) {
 func (w *worker) abandon(b *batch) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !b.hasEnded && w.policy.awaitsStrays && w.slots.strays[b.Stream] == nil {
-		w.slots.strays[b.Stream] = b
+	for _, member := range b.members() {
+		if !member.hasEnded && w.policy.awaitsStrays && w.slots.strays[member.Stream] == nil {
+			w.slots.strays[member.Stream] = member
+		}
+		w.end(member)
 	}
-	w.end(b)
 	w.changed.Request()
 }

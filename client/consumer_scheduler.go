@@ -3,6 +3,7 @@ package client
 // The caller of each function in this file holds consumer.mu.
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -16,6 +17,9 @@ type batchState struct {
 	since                            time.Duration // when the batch was queued, or started
 	hasEnded, isCancelled, isRevoked bool
 	isSkipped                        bool
+	// joined has the batches of other streams in the running call. This batch is their caller: it cancels and ends them.
+	joined []*batch
+	caller *batch
 }
 
 // scheduler has the batches of a worker.
@@ -30,9 +34,9 @@ type scheduler struct {
 
 func (s *scheduler) active() int { return len(s.queue) + s.started }
 
-// demand returns the number of leases to ask for: the free slots, plus a prefetch that grows with the throughput. The
-// prefetch must last for a round trip, so it counts at least the successes since the last request.
-func (s *scheduler) demand(now time.Duration) int {
+// demand returns the number of leases to ask for: enough for the free slots, plus a prefetch that grows with the throughput.
+// The prefetch must last for a round trip, so it counts at least the successes since the last request.
+func (s *scheduler) demand(now time.Duration, streamsPerCall int) int {
 	s.successes = slices.DeleteFunc(s.successes, func(at time.Duration) bool { return at < min(now-ackInterval, s.askedAt) })
 	s.askedAt = now
 	prefetch, queued := 2*len(s.successes), 0
@@ -40,9 +44,9 @@ func (s *scheduler) demand(now time.Duration) int {
 		queued += len(b.messages)
 	}
 	if queued >= batchMessagesMax {
-		prefetch = 0
+		prefetch, streamsPerCall = 0, 1
 	}
-	return max(0, min(min(s.slots.free(), leasesMax)+prefetch-len(s.queue), leasesMax-s.active()))
+	return max(0, min(min(s.slots.free(), leasesMax)*streamsPerCall+prefetch-len(s.queue), leasesMax-s.active()))
 }
 
 // enqueue reports a trim at once, because giving the batch back would acknowledge it. An empty batch needs no slot.
@@ -101,7 +105,10 @@ func (w *worker) cancel(b *batch, cause error) {
 		w.end(b)
 		return
 	}
-	b.isCancelled = true
+	b = cmp.Or(b.caller, b)
+	for _, member := range b.members() {
+		member.isCancelled = true
+	}
 	b.interrupt(cause)
 	w.answered.Broadcast()
 	time.AfterFunc(min(graceTime, w.leaseTTL), func() { w.abandon(b) })

@@ -176,7 +176,7 @@ func (w *worker) nextRequest() fetchRequest {
 	}
 	switch state := w.state(); state {
 	case workerIdle, workerBusy:
-		q.MaxStreams = w.demand(w.sentAt)
+		q.MaxStreams = w.demand(w.sentAt, w.options.StreamsPerCall)
 		if len(w.held) == 0 { // Even if strays fill all slots, it needs a lease to learn of a skip.
 			q.MaxStreams = max(q.MaxStreams, 1)
 		}

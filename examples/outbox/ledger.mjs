@@ -17,5 +17,5 @@ async function insert(events) {
   )
 }
 
-const options = { shared: true, batchSize: 1000, signal: stop.signal }
+const options = { shared: true, batchSize: 1000, streamsPerCall: 250, signal: stop.signal }
 await mainstem.consumeBatches("ledger", "deposits/**", insert, options)

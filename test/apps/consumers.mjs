@@ -8,7 +8,7 @@ const [replies, stops, routes] = [new Map(), new Map(), new Map()]
 let calls = 0
 
 function start({ name, subscription, urls, token, pattern, fromNow, onClose, onCancel, blockSeconds, ...settings }) {
-  const { concurrency, leaseSeconds, seconds, shared, timeoutSeconds, batchSize, retrySeconds } = settings
+  const { concurrency, leaseSeconds, seconds, shared, timeoutSeconds, batchSize, streamsPerCall, retrySeconds } = settings
   const mainstem = new Mainstem({ url: urls, token: token && (() => token), retrySeconds: 60 })
   async function handler(message, info, batch) {
     const id = ++calls
@@ -33,9 +33,9 @@ function start({ name, subscription, urls, token, pattern, fromNow, onClose, onC
   const choices = { ...(fromNow && { from: "now" }), ...(onClose && { wakeOn: "close" }) }
   const all = { ...options, ...choices, leaseSeconds, shared, signal }
   const batchHandler = (messages, infos) =>
-    handler(messages[0], infos[0], { messages, indexes: infos.map(({ index }) => index) })
+    handler(messages[0], infos[0], { messages, indexes: infos.map((i) => i.index), streams: infos.map((i) => i.stream) })
   const ended = batchSize
-    ? mainstem.consumeBatches(subscription, pattern, batchHandler, { ...all, batchSize })
+    ? mainstem.consumeBatches(subscription, pattern, batchHandler, { ...all, batchSize, streamsPerCall })
     : mainstem.consume(subscription, pattern, handler, all)
   ended.then(
     () => emit({ kind: "end", name }),

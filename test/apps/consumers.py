@@ -49,7 +49,7 @@ def start(name: str, command: dict[str, Any]) -> None:
         replies[id] = reply
         batch = {}
         if command["batchSize"]:
-            batch = {"messages": message, "indexes": [one.index for one in info]}
+            batch = {"messages": message, "indexes": [one.index for one in info], "streams": [one.stream for one in info]}
             message, info = message[0], info[0]
         counts = {count: getattr(info, count, 0) for count in ("attempt", "crashes")}
         emit("call", name, info, id=id, message=message, **counts, **batch)
@@ -93,6 +93,7 @@ def start(name: str, command: dict[str, Any]) -> None:
     options |= {"start": "now"} if command["fromNow"] else {}
     options |= {"wake_on": "close"} if command["onClose"] else {}
     options |= {"shared": True} if command["shared"] else {}
+    options |= {"streams_per_call": command["streamsPerCall"]} if "streamsPerCall" in command else {}
     options |= {"lease_seconds": command["leaseSeconds"], "stop": stop}
     consume = partial(mainstem.consume_batches, batch_size=size) if (size := command["batchSize"]) else mainstem.consume
     in_background(partial(consume, subscription, command["pattern"], handler, **options), "end", name)

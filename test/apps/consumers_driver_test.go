@@ -37,7 +37,8 @@ type consumerSettings struct {
 	Subscription   string `json:"subscription"` // The default is Name.
 	Shared         bool   `json:"shared"`
 	TimeoutSeconds int    `json:"timeoutSeconds,omitempty"`
-	BatchSize      int    `json:"batchSize"`    // selects the batch handler
+	BatchSize      int    `json:"batchSize"` // selects the batch handler
+	StreamsPerCall int    `json:"streamsPerCall,omitempty"`
 	RetrySeconds   int    `json:"retrySeconds"` // A failing call asks for this delay.
 	// OnCancel makes a cancelled call emit an event, and then "end" or "ignore" it. An async call ends by default, and a
 	// blocking one cannot be cancelled.
@@ -64,6 +65,7 @@ type consumerEvent struct {
 	Crashes int
 	// A call of a batch handler has these. The other fields describe its first message.
 	Messages, Indexes []int
+	Streams           []string
 	client.MessageInfo
 	by *runningConsumer
 }

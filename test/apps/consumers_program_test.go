@@ -75,7 +75,7 @@ func (g *goConsumers) start(t *testing.T, s consumerSettings) {
 	batchHandler := func(ctx context.Context, messages []int, infos []client.MessageInfo) error {
 		e := consumerEvent{Message: messages[0], MessageInfo: infos[0], Messages: messages}
 		for _, info := range infos {
-			e.Indexes = append(e.Indexes, int(info.Index))
+			e.Indexes, e.Streams = append(e.Indexes, int(info.Index)), append(e.Streams, info.Stream)
 		}
 		return g.call(ctx, s, e)
 	}
@@ -101,7 +101,7 @@ func (g *goConsumers) start(t *testing.T, s consumerSettings) {
 		end := consumerEvent{Kind: "end", Name: s.Name}
 		options := client.ConsumeOptions{
 			FromNow: s.FromNow, WakeOnClose: s.OnClose, Concurrency: s.Concurrency, OnError: onError,
-			Lease: time.Duration(s.LeaseSeconds) * time.Second, Shared: s.Shared, Timeout: timeout,
+			Lease: time.Duration(s.LeaseSeconds) * time.Second, Shared: s.Shared, Timeout: timeout, StreamsPerCall: s.StreamsPerCall,
 		}
 		if s.BatchSize > 0 {
 			err = client.ConsumeBatches(ctx, c, s.Subscription, s.Pattern, s.BatchSize, batchHandler, options)

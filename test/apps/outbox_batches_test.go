@@ -10,37 +10,46 @@ import (
 	"mainstem/test/harness"
 )
 
-const ledgerStreams = 4
+// backlog is a number of streams, each with the same number of rows.
+type backlog struct{ streams, rows int }
 
 func TestBatchesDrainABacklogTenTimesAsFast(t *testing.T) {
-	harness.ReleaseTier(t)
-	app, rows := startOutboxApp(t), 2000
+	size := backlog{4, 2000}
 	if harness.Speed() {
-		rows = 25000
+		size.rows = 25000
 	}
-	app.fillStreams(rows, nil)
+	compareLedgerWith(t, "test/apps/outbox-single-rows.mjs", size, 10)
+}
+
+func TestBatchesAcrossStreamsAreFourTimesAsFast(t *testing.T) {
+	compareLedgerWith(t, "test/apps/outbox-single-streams.mjs", backlog{10_000, 4}, 4)
+}
+
+func compareLedgerWith(t *testing.T, baseline string, size backlog, speedup float64) {
+	harness.ReleaseTier(t)
+	app := startOutboxApp(t)
+	app.fillStreams(size, nil)
 	app.query("ALTER TABLE ledger ADD at timestamptz DEFAULT clock_timestamp()")
 	drain := func(script string) (rate, commits float64) {
 		app.query("TRUNCATE ledger")
 		worker := startScript(t, app.node.URL(), script, "DATABASE_URL="+app.url())
 		defer worker.Kill()
-		app.await(fmt.Sprintf("SELECT count(*) = %d FROM pg_sleep(0.5), ledger WHERE account IN ('a0', 'a1', 'a2', 'a3') AND version = %d",
-			ledgerStreams, rows))
-		app.checkLedger(rows, "false")
+		app.await(fmt.Sprintf("SELECT count(*) = %d FROM pg_sleep(0.5), ledger WHERE version = %d", size.streams, size.rows))
+		app.checkLedger(size, "false")
 		figures := app.query("SELECT count(*) / extract(epoch FROM max(at) - min(at)), count(DISTINCT xmin::text) FROM ledger")
 		if _, err := fmt.Sscanf(figures, "%f|%f", &rate, &commits); err != nil {
 			t.Fatal(err)
 		}
 		return rate, commits
 	}
-	singleRate, singleCommits := drain("test/apps/outbox-single-rows.mjs")
-	batchRate, batchCommits := drain("examples/outbox/ledger.mjs")
-	t.Logf("consume: %.0f rows/s in %.0f commits; batches: %.0f rows/s in %.0f commits", singleRate, singleCommits, batchRate, batchCommits)
-	if batchCommits > singleCommits/10 {
-		t.Errorf("got %.0f commits, want at most a tenth of %.0f", batchCommits, singleCommits)
+	baseRate, baseCommits := drain(baseline)
+	rate, commits := drain("examples/outbox/ledger.mjs")
+	t.Logf("baseline: %.0f rows/s in %.0f commits; ledger.mjs: %.0f rows/s in %.0f commits", baseRate, baseCommits, rate, commits)
+	if commits > baseCommits/10 {
+		t.Errorf("got %.0f commits, want at most a tenth of %.0f", commits, baseCommits)
 	}
-	if harness.Speed() && batchRate < 10*singleRate {
-		t.Errorf("got %.1f times the rate of consume, want at least 10", batchRate/singleRate)
+	if harness.Speed() && rate < speedup*baseRate {
+		t.Errorf("got %.1f times the rate of the baseline, want at least %.0f", rate/baseRate, speedup)
 	}
 }
 
@@ -58,9 +67,14 @@ CREATE TRIGGER repeated BEFORE INSERT ON ledger FOR EACH ROW EXECUTE FUNCTION wa
 
 func TestBatchesStoreEachValidRowOnceThroughKills(t *testing.T) {
 	harness.ReleaseTier(t)
-	const rows, bad = 5000, 1234
+	t.Run("long streams", func(t *testing.T) { fillLedgerThroughKills(t, backlog{4, 5000}, 1234) })
+	t.Run("short streams", func(t *testing.T) { fillLedgerThroughKills(t, backlog{10_000, 4}, 3) })
+}
+
+// fillLedgerThroughKills makes the version bad of the first stream invalid.
+func fillLedgerThroughKills(t *testing.T, size backlog, bad int) {
 	app := startOutboxApp(t)
-	app.fillStreams(rows, func(stream, version int) bool { return stream == 0 && version == bad })
+	app.fillStreams(size, func(stream, version int) bool { return stream == 0 && version == bad })
 	app.query(slowLedger)
 	for kills := range 3 {
 		before := app.query("SELECT count(*) FROM ledger")
@@ -84,28 +98,28 @@ func TestBatchesStoreEachValidRowOnceThroughKills(t *testing.T) {
 		}
 		return nil
 	})
-	app.checkLedger(rows, fmt.Sprintf("account = 'a0' AND version >= %d", bad))
+	app.checkLedger(size, fmt.Sprintf("account = 'a0' AND version >= %d", bad))
 	commandAt(t, app.node, "subscription skip ledger deposits/a0")
-	app.checkLedger(rows, fmt.Sprintf("account = 'a0' AND version = %d", bad))
+	app.checkLedger(size, fmt.Sprintf("account = 'a0' AND version = %d", bad))
 	if app.query("SELECT is_called FROM repeats") != "t" {
 		t.Error("no kill caused a redelivery")
 	}
 }
 
 // fillStreams appends deposits whose amount is their version, 100 at a time. isBad can be nil.
-func (a outboxApp) fillStreams(rows int, isBad func(stream, version int) bool) {
+func (a outboxApp) fillStreams(size backlog, isBad func(stream, version int) bool) {
 	c, json := a.node.Client(), harness.Headers("Content-Type", "application/json")
 	defer c.CloseIdle()
-	for stream := range ledgerStreams {
+	for stream := range size.streams {
 		var events []string
 		send := c.Create
-		for version := 1; version <= rows; version++ {
+		for version := 1; version <= size.rows; version++ {
 			amount := strconv.Itoa(version)
 			if isBad != nil && isBad(stream, version) {
 				amount = `"oops"`
 			}
 			events = append(events, fmt.Sprintf(`{"account":"a%d","version":%d,"amount":%s}`, stream, version, amount))
-			if len(events) < 100 && version < rows {
+			if len(events) < 100 && version < size.rows {
 				continue
 			}
 			answer, err := send(fmt.Sprint("deposits/a", stream), json, "["+strings.Join(events, ",")+"]")
@@ -118,11 +132,11 @@ func (a outboxApp) fillStreams(rows int, isBad func(stream, version int) bool) {
 }
 
 // checkLedger waits until the table has exactly the rows of fillStreams, except those that match a condition.
-func (a outboxApp) checkLedger(rows int, missing string) {
+func (a outboxApp) checkLedger(size backlog, missing string) {
 	a.t.Helper()
 	a.await(fmt.Sprintf(`WITH
 		every AS (SELECT 'a' || s AS account, version, version FROM generate_series(0, %d) s, generate_series(1, %d) version),
 		want AS (SELECT * FROM every e (account, version, amount) WHERE NOT (%s)),
 		got AS (SELECT account, version, amount FROM ledger)
-		SELECT NOT EXISTS ((TABLE want EXCEPT ALL TABLE got) UNION ALL (TABLE got EXCEPT ALL TABLE want))`, ledgerStreams-1, rows, missing))
+		SELECT NOT EXISTS ((TABLE want EXCEPT ALL TABLE got) UNION ALL (TABLE got EXCEPT ALL TABLE want))`, size.streams-1, size.rows, missing))
 }

@@ -337,7 +337,7 @@ export class Mainstem extends Reader {
   /**
    * Works like `consume`, but passes the handler the next messages of one stream in a single call, for example
    * for a bulk insert. It never waits to fill a batch. `infos[i]` describes `messages[i]`, with the same fields
-   * as in `consume`.
+   * as in `consume`. With `streamsPerCall`, a call covers several streams, each in order.
    *
    * ```ts
    * await mainstem.consumeBatches("totals", "orders/*", (orders, infos) => {

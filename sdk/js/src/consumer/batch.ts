@@ -38,6 +38,9 @@ export interface Owner {
   /** No handler call may start at or after this time. A response moves it forward. */
   readonly callDeadline: number
   nextResponse(): Promise<void>
+  /** Starts the queued batches that fit into a call with room for this many more messages. */
+  join(room: number): LeasedBatch[]
+  requeue(batch: LeasedBatch): void
   /** Receives a call that has outlasted its grace period. */
   onAbandon(batch: LeasedBatch, call: Promise<void>): void
   onProgress(now: number): void
@@ -60,6 +63,9 @@ export class LeasedBatch {
   // The messages of the running call.
   #call: MessageInfo[] | undefined
   #handling: Promise<void> | undefined
+  // The batches of other streams in the running call. This batch is their caller: it cancels and ends them.
+  #joined: LeasedBatch[] = []
+  #caller: LeasedBatch | undefined
   // The timeout of the running call, or its grace period after a cancellation.
   #timer: ReturnType<typeof setTimeout> | undefined
   #reads: AbortController | undefined
@@ -69,6 +75,12 @@ export class LeasedBatch {
     this.owner = owner
     this.grant = grant
     this.next = grant.index
+  }
+
+  /** A message that has failed, crashed a worker or been in a failed call must not affect other streams. */
+  get mayShareCall(): boolean {
+    const { index, attempt, key_prefix } = this.grant
+    return (this.next > index || attempt === 1) && this.#consumer.suspects?.limit(key_prefix, this.next) === Infinity
   }
 
   ack(): Ack {
@@ -104,7 +116,8 @@ export class LeasedBatch {
   /** Ends the batch. A running call is aborted, and abandoned if it outlasts a grace period. */
   cancel(reason: unknown): void {
     if (this.hasEnded || this.isCancelled) return
-    this.isCancelled = true
+    if (this.#caller) return this.#caller.cancel(reason)
+    for (const batch of [this, ...this.#joined]) batch.isCancelled = true
     if (!this.#call) return this.end()
     clearTimeout(this.#timer)
     this.#timer = setTimeout(() => this.#abandon(), this.#graceMs)
@@ -117,6 +130,7 @@ export class LeasedBatch {
     this.hasEnded = true
     clearTimeout(this.#timer)
     this.#reads?.abort()
+    for (const batch of this.#joined) batch.end()
     this.owner.onEnd(this)
   }
 
@@ -131,7 +145,7 @@ export class LeasedBatch {
   async #handle(): Promise<void> {
     const { grant, owner } = this
     const { stream, index: first } = grant
-    const { connection, handler, timeoutMs } = this.#consumer
+    const { connection, handler, timeoutMs, streamsPerCall } = this.#consumer
     const { turnMs, finishesAppends } = owner.policy
     while (owner.slots.hasStray(stream)) {
       await sleep(times.momentMs)
@@ -161,10 +175,12 @@ export class LeasedBatch {
       }
 
       const call = this.#nextCall(end)
+      const count = call.length
+      if (streamsPerCall > 1 && this.mayShareCall) this.#fill(call)
       this.#call = call
       let isDone = true
       if (call.length > 1) {
-        isDone = await this.#callWithSeveral(messages.slice(index - first, index - first + call.length), call)
+        isDone = await this.#callWithSeveral(messages.slice(index - first, index - first + count), call)
       } else {
         if (timeoutMs) this.#timer = setTimeout(() => this.#timeOut(timeoutMs), timeoutMs)
         const result = handler(messages[index - first], call[0]!)
@@ -176,7 +192,8 @@ export class LeasedBatch {
       this.#call = undefined
       now = performance.now()
       if (!isDone) continue
-      this.next += call.length
+      this.next += count
+      for (const batch of this.#joined) batch.next += batch.grant.messages!.length
       owner.onProgress(now)
     }
   }
@@ -191,6 +208,16 @@ export class LeasedBatch {
     return call
   }
 
+  /** Adds whole batches of other streams to the last call of this batch. */
+  #fill(call: MessageInfo[]): void {
+    this.#joined = this.owner.join(this.#consumer.callSize - call.length)
+    for (const batch of this.#joined) {
+      batch.#caller = this
+      batch.startedAt = performance.now()
+      for (const i of batch.grant.messages!.keys()) call.push(batch.#infoAt(batch.next + i))
+    }
+  }
+
   #infoAt(index: number): MessageInfo {
     const { stream, index: first, next_index, key_prefix, up_to_date, attempt, crashes } = this.grant
     const upToDate = !!up_to_date && index === next_index - 1
@@ -201,10 +228,11 @@ export class LeasedBatch {
   /** Reports whether the call succeeded. Its failure identifies no message, so it only shrinks the next calls. */
   async #callWithSeveral(messages: unknown[], call: MessageInfo[]): Promise<boolean> {
     const { batchHandler, timeoutMs, suspects } = this.#consumer
-    let nextSize = Math.ceil(call.length / 2)
+    let nextSize = Math.ceil(messages.length / 2)
     try {
+      const all = messages.concat(...this.#joined.map(({ grant }) => grant.messages))
       // A handler may change its messages, and the smaller calls after a failure need the originals.
-      const result = Promise.resolve(batchHandler!(messages.map(copyJson), [...call]))
+      const result = Promise.resolve(batchHandler!(all.map(copyJson), [...call]))
       if (timeoutMs && !(await within(timeoutMs, result))) {
         nextSize = 1 // Each halving would cost another timeout, and leave another hung call.
         const error = timeoutError(timeoutMs)
@@ -217,13 +245,20 @@ export class LeasedBatch {
     } catch (error) {
       if (this.isCancelled || error instanceof RetryAfterError) throw error
       report(this.#consumer, error)
-      suspects?.narrow(this.grant.key_prefix, this.next, call.length, nextSize)
+      if (this.#joined.length) nextSize = messages.length
+      suspects?.narrow(this.grant.key_prefix, this.next, messages.length, nextSize)
+      for (const batch of this.#joined.splice(0)) {
+        const count = batch.grant.messages!.length
+        suspects?.narrow(batch.grant.key_prefix, batch.next, count, count)
+        batch.#caller = undefined
+        this.owner.requeue(batch)
+      }
       return false
     }
   }
 
   #abandon(): void {
-    this.owner.onAbandon(this, this.#handling!)
+    for (const batch of [this, ...this.#joined]) this.owner.onAbandon(batch, this.#handling!)
     this.end()
   }
 
@@ -234,7 +269,8 @@ export class LeasedBatch {
   }
 
   #fail(error: unknown): void {
-    this.#failure = failureOf(error)
+    const failure = failureOf(error)
+    for (const batch of [this, ...this.#joined]) batch.#failure = failure
     if (this.#call && !(error instanceof RetryAfterError)) {
       this.#consumer.suspects?.narrow(this.grant.key_prefix, this.next, 1, 1)
     }

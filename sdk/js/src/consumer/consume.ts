@@ -24,9 +24,7 @@ export function consumerOf<T>(
   if (typeof name !== "string" || typeof handler !== "function") {
     throw new InvalidRequestError("The name is no text, or the handler is no function. Check the arguments.")
   }
-  if (!Number.isInteger(concurrency) || concurrency < 1) {
-    throw new InvalidRequestError("concurrency is not a positive whole number. Pass 1 or more.")
-  }
+  checkCounts({ concurrency })
   if (!(timeoutSeconds > 0)) {
     throw new InvalidRequestError("timeoutSeconds is not a positive number. Pass a time such as 60, or omit it.")
   }
@@ -34,7 +32,7 @@ export function consumerOf<T>(
   const timeoutMs = timeoutSeconds * 1000 < 2 ** 31 ? timeoutSeconds * 1000 : undefined
   const path = `${connection.basePath}__ds/subscriptions/${escapeName(encodeURIComponent(name))}`
   const settings = { name, path, handler: handler as Consumer["handler"], concurrency, onError, timeoutMs }
-  return { connection, ...settings, callSize: 1, pace: new Pace(), retryAfterMsMax: 0 }
+  return { connection, ...settings, callSize: 1, streamsPerCall: 1, pace: new Pace(), retryAfterMsMax: 0 }
 }
 
 /** Checks the arguments of `mainstem.consumeBatches`. */
@@ -42,17 +40,22 @@ export function batchConsumerOf<T>(
   connection: Connection,
   name: string,
   handler: (messages: T[], infos: MessageInfo[]) => unknown,
-  { batchSize = 100, ...options }: BatchOptions,
+  { batchSize = 100, streamsPerCall = 1, ...options }: BatchOptions,
 ): Consumer {
   if (typeof handler !== "function") {
     throw new InvalidRequestError("The handler is not a function. Pass it as the third argument.")
   }
-  if (!Number.isInteger(batchSize) || batchSize < 1) {
-    throw new InvalidRequestError("batchSize is not a positive whole number. Pass 1 or more.")
-  }
+  checkCounts({ batchSize, streamsPerCall })
   const consumer = consumerOf<T>(connection, name, (message, info) => handler([message], [info]), options)
   const batchHandler = (messages: unknown[], infos: MessageInfo[]) => handler(messages as T[], infos)
-  return { ...consumer, callSize: batchSize, batchHandler, suspects: new Suspects() }
+  return { ...consumer, callSize: batchSize, streamsPerCall, batchHandler, suspects: new Suspects() }
+}
+
+function checkCounts(options: Record<string, number>): void {
+  for (const [name, count] of Object.entries(options)) {
+    if (Number.isInteger(count) && count > 0) continue
+    throw new InvalidRequestError(`${name} is not a positive whole number. Pass 1 or more.`)
+  }
 }
 
 /** Handles the messages of a subscription until the signal is aborted. */

@@ -40,6 +40,8 @@ export interface Consumer {
   suspects?: Suspects
   /** The most messages in a call. */
   callSize: number
+  /** The most streams in a call. */
+  streamsPerCall: number
   pace: Pace
   /** The cluster's limit for retry delays. It is 0 until the first response. */
   retryAfterMsMax: number

@@ -72,6 +72,14 @@ export interface BatchOptions extends ConsumeOptions {
    * @defaultValue `100`.
    */
   batchSize?: number
+  /**
+   * The maximum number of streams per call. Raise it if each stream has only a few messages. `concurrency` then
+   * counts calls. A call's streams share its timeout, its cancellation and its `RetryAfterError`. After any other
+   * error, each gets a call of its own.
+   *
+   * @defaultValue `1`.
+   */
+  streamsPerCall?: number
 }
 
 /** The options of `mainstem.webhook`. */

@@ -11,13 +11,15 @@ export class Scheduler {
   /** The batches that wait for a slot, oldest first, with their arrival times. */
   readonly queued = new Map<LeasedBatch, number>()
   readonly #slots: Slots
+  readonly #streamsPerCall: number
   #running = 0
   // When the recent fast, successful batches ended.
   #successes: number[] = []
   #askedAt = 0
 
-  constructor(slots: Slots) {
+  constructor(slots: Slots, streamsPerCall: number) {
     this.#slots = slots
+    this.#streamsPerCall = streamsPerCall
   }
 
   get size(): number {
@@ -25,16 +27,17 @@ export class Scheduler {
   }
 
   /**
-   * Returns the number of leases to ask for: the free slots, plus a prefetch that grows with the throughput. The
-   * prefetch must last for a round trip, so it counts at least the successes since the last request.
+   * Returns the number of leases to ask for: enough for the free slots, plus a prefetch that grows with the throughput.
+   * The prefetch must last for a round trip, so it counts at least the successes since the last request.
    */
   demand(now: number): number {
     this.#successes = this.#successes.filter((at) => at >= Math.min(now - times.momentMs, this.#askedAt))
     this.#askedAt = now
     let messages = 0
     for (const { grant } of this.queued.keys()) messages += grant.messages?.length ?? 0
-    const prefetch = messages < messagesMax ? 2 * this.#successes.length : 0
-    return Math.max(0, Math.min(this.#slots.free + prefetch - this.queued.size, leasesMax - this.size))
+    const { free } = this.#slots
+    const wanted = messages < messagesMax ? free * this.#streamsPerCall + 2 * this.#successes.length : free
+    return Math.max(0, Math.min(wanted - this.queued.size, leasesMax - this.size))
   }
 
   fill(): void {
@@ -45,6 +48,29 @@ export class Scheduler {
       this.#running++
       void batch.run()
     }
+  }
+
+  /** Starts the queued batches that fit into a call with room for this many more messages. */
+  join(room: number): LeasedBatch[] {
+    const joined: LeasedBatch[] = []
+    for (const batch of this.queued.keys()) {
+      if (!room || joined.length + 1 >= this.#streamsPerCall) break
+      const count = batch.grant.messages?.length ?? Infinity
+      if (count > room || !batch.mayShareCall || !this.#slots.join(batch)) continue
+      this.queued.delete(batch)
+      this.#running++
+      joined.push(batch)
+      room -= count
+    }
+    return joined
+  }
+
+  /** Reverses `join` for one batch. */
+  requeue(batch: LeasedBatch): void {
+    this.#running--
+    this.#slots.release(batch)
+    this.queued.set(batch, performance.now())
+    this.fill()
   }
 
   remove(batch: LeasedBatch, now: number): void {

@@ -13,6 +13,8 @@ interface Occupant {
 export class Slots {
   readonly #concurrency: number
   readonly #running = new Map<string, Occupant>()
+  // The running batches that have joined the call of another, and so occupy no slot.
+  readonly #joined = new Set<Occupant>()
   // A stray is a batch that has ended although its call still runs. It keeps its slot unless its message was skipped.
   readonly #strays = new Map<string, Occupant>()
 
@@ -21,14 +23,14 @@ export class Slots {
   }
 
   get free(): number {
-    let free = this.#concurrency - this.#running.size
+    let free = this.#concurrency - this.#running.size + this.#joined.size
     for (const [stream, stray] of this.#strays) if (!stray.isSkipped && !this.#running.has(stream)) free--
     return free
   }
 
   /** Whether no batch can start, not even in the slot of a stray. */
   get isFull(): boolean {
-    return this.#running.size >= this.#concurrency
+    return this.#running.size - this.#joined.size >= this.#concurrency
   }
 
   /** Reports whether a batch got a slot. It shares that of its stream's stray, for which it must then wait. */
@@ -41,8 +43,18 @@ export class Slots {
     return true
   }
 
+  /** Reports whether a batch can join the call of another. No other call for its stream may be running. */
+  join(batch: Occupant): boolean {
+    const { stream } = batch.grant
+    if (this.#running.has(stream) || this.hasStray(stream)) return false
+    this.#running.set(stream, batch)
+    this.#joined.add(batch)
+    return true
+  }
+
   release(batch: Occupant): void {
     const { stream } = batch.grant
+    this.#joined.delete(batch)
     if (this.#running.get(stream) === batch) this.#running.delete(stream)
     const stray = this.#strays.get(stream)
     if (stray) stray.isSkipped ||= batch.isSkipped

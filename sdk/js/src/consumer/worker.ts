@@ -83,7 +83,7 @@ export class Worker implements Owner {
     this.#consumer = consumer
     this.policy = policy
     this.slots = slots
-    this.#batches = new Scheduler(slots)
+    this.#batches = new Scheduler(slots, consumer.streamsPerCall)
   }
 
   get #state(): State {
@@ -141,6 +141,14 @@ export class Worker implements Owner {
 
   nextResponse(): Promise<void> {
     return new Promise((resolve) => this.#waiters.push(resolve))
+  }
+
+  join(room: number): LeasedBatch[] {
+    return this.#batches.join(room)
+  }
+
+  requeue(batch: LeasedBatch): void {
+    this.#batches.requeue(batch)
   }
 
   onProgress(now: number): void {

@@ -809,6 +809,7 @@ class Mainstem:
         handler: BatchHandler,
         *,
         batch_size: int = 100,
+        streams_per_call: int = 1,
         start: Literal["start", "now"] = "start",
         wake_on: Literal["append", "close"] = "append",
         concurrency: int = 16,
@@ -838,6 +839,9 @@ class Mainstem:
 
         Args:
             batch_size: The maximum number of messages per call.
+            streams_per_call: The maximum number of streams per call, each in order. Raise it if each stream has only a
+                few messages. `concurrency` then counts calls. A call's streams share its timeout, its cancellation and
+                its `RetryAfterError`. After any other error, each gets a call of its own.
             start: As in [`Mainstem.consume`](#mainstemconsume).
             wake_on: As in [`Mainstem.consume`](#mainstemconsume).
             concurrency: As in [`Mainstem.consume`](#mainstemconsume).
@@ -849,12 +853,13 @@ class Mainstem:
         """
         if not callable(handler):
             raise InvalidRequestError("The handler is not callable. Pass a function as the third argument.")
-        if not (isinstance(batch_size, int) and batch_size > 0):
-            raise InvalidRequestError("batch_size is not a positive whole number. Pass 1 or more.")
+        for option, count in ("batch_size", batch_size), ("streams_per_call", streams_per_call):
+            if not (isinstance(count, int) and count > 0):
+                raise InvalidRequestError(f"{option} is not a positive whole number. Pass 1 or more.")
         consumer = Consumer(
             name, lambda one, info: handler([one], [info]), concurrency, on_error, timeout_seconds, shared
         )
-        consumer.batch_handler, consumer.call_size = handler, batch_size
+        consumer.batch_handler, consumer.call_size, consumer.streams_per_call = handler, batch_size, streams_per_call
         await until(stop, consume(consumer, self._connection, pattern, start, wake_on, lease_seconds))
 
     def webhook(

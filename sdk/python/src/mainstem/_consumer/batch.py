@@ -36,6 +36,8 @@ class Owner(Protocol):
     responded: asyncio.Event
 
     def has_backlog(self) -> bool: ...
+    def join(self, room: int) -> list["LeasedBatch"]: ...
+    def requeue(self, batch: "LeasedBatch") -> None: ...
     def on_progress(self, now: float) -> None: ...
     def on_stray(self, batch: "LeasedBatch", call: asyncio.Task[None]) -> None: ...
     def on_end(self, batch: "LeasedBatch") -> None: ...
@@ -51,13 +53,24 @@ class LeasedBatch:
         self.started_at = math.inf
         self.has_ended = self.is_cancelled = self.is_revoked = self.is_skipped = False
         self._owner = owner
+        self._prefix, self._first = grant["key_prefix"], self.next
+        self._last = grant["next_index"] - 1 if grant.get("up_to_date") else None
         self._failure: Failure | None = None
         # The first message of the running call.
         self._call: MessageInfo | None = None
+        # The batches of other streams in the running call. This batch is their caller: it cancels and ends them.
+        self._joined: list[LeasedBatch] = []
+        self._caller: LeasedBatch | None = None
         # None before the start, and once the task is cancelled or abandoned.
         self._task: asyncio.Task[None] | None = None
         # The timeout of the running call, or its grace period after a cancellation.
         self._timer: asyncio.TimerHandle | None = None
+
+    def may_share_call(self) -> bool:
+        """A message that has failed, crashed a worker or been in a failed call must not affect other streams."""
+        consumer = self._owner.consumer
+        is_suspect = consumer.suspects.limit(self._prefix, self.next, consumer.call_size) < consumer.call_size
+        return (self.next > self._first or self.grant["attempt"] == 1) and not is_suspect
 
     def ack(self) -> dict[str, Any]:
         ack = {"stream": self.stream, "lease": self.grant["lease"], "next_index": self.next}
@@ -87,7 +100,11 @@ class LeasedBatch:
         """Ends the batch. A running call is cancelled unless it may finish, and abandoned after a grace period."""
         if self.has_ended or self.is_cancelled:
             return
-        self.is_cancelled = True
+        if self._caller:
+            self._caller.cancel(may_finish=may_finish)
+            return
+        for batch in (self, *self._joined):
+            batch.is_cancelled = True
         if not self._call:
             self.end()
             return
@@ -110,11 +127,14 @@ class LeasedBatch:
         if self._timer:
             self._timer.cancel()
         self._interrupt()
+        for batch in self._joined:
+            batch.end()
         self._owner.on_end(self)
 
     def _abandon(self) -> None:
         if self._task and self._owner.policy.awaits_strays:
-            self._owner.on_stray(self, self._task)
+            for batch in (self, *self._joined):
+                self._owner.on_stray(batch, self._task)
             self._task = None
         self.end()
 
@@ -149,7 +169,6 @@ class LeasedBatch:
     async def _handle(self, messages: list[Any]) -> None:
         owner, consumer, grant, first = self._owner, self._owner.consumer, self.grant, self.next
         end = min(first + len(messages), grant["next_index"])
-        prefix, last = grant["key_prefix"], grant["next_index"] - 1 if grant.get("up_to_date") else None
         is_finishing, paused_at, yield_at = False, first, self.started_at + _times.CONSUMER_SECONDS
         share_at = self.started_at + owner.policy.turn_seconds
         while (index := self.next) < end and not (self.is_cancelled or owner.is_paused):
@@ -169,16 +188,14 @@ class LeasedBatch:
                     await owner.responded.wait()
                 continue
 
-            info = self._call = MessageInfo(self.stream, index, f"{prefix}{index}", index == last)
-            if index == first:
-                info.attempt, info.crashes = grant["attempt"], grant.get("crashes", 0)
+            info = self._call = self._info_at(index)
             count = 1
             if consumer.batch_handler:
-                count = consumer.suspects.limit(prefix, index, min(end - index, consumer.call_size))
-            if count > 1:
-                infos = [MessageInfo(self.stream, i, f"{prefix}{i}", i == last) for i in range(index, index + count)]
-                infos[0] = info
-                if not await self._call_with_several(messages[index - first : index - first + count], infos):
+                count = consumer.suspects.limit(self._prefix, index, min(end - index, consumer.call_size))
+                if consumer.streams_per_call > 1 and self.may_share_call():
+                    self._joined = owner.join(consumer.call_size - count)
+            if count > 1 or self._joined:
+                if not await self._call_with_several(messages[index - first : index - first + count]):
                     self._call = None
                     continue
             else:
@@ -192,12 +209,25 @@ class LeasedBatch:
             if self._failure or not self._task:  # A handler that swallows its cancellation has not done its work.
                 return
             self._call, self.next = None, index + count
+            for batch in self._joined:
+                batch.next += len(batch.grant["messages"])
             owner.on_progress(time.monotonic())
 
-    async def _call_with_several(self, messages: list[Any], infos: list[MessageInfo]) -> bool:
+    def _info_at(self, index: int) -> MessageInfo:
+        info = MessageInfo(self.stream, index, f"{self._prefix}{index}", index == self._last)
+        if index == self._first:
+            info.attempt, info.crashes = self.grant["attempt"], self.grant.get("crashes", 0)
+        return info
+
+    async def _call_with_several(self, messages: list[Any]) -> bool:
         """Reports whether the call succeeded. Its failure identifies no message, so it only shrinks the next calls."""
         consumer, count = self._owner.consumer, len(messages)
         next_size = (count + 1) // 2
+        infos = list(map(self._info_at, range(self.next, self.next + count)))
+        for batch in self._joined:
+            batch._caller, batch.started_at = self, time.monotonic()
+            messages += batch.grant["messages"]
+            infos += map(batch._info_at, range(batch.next, batch.next + len(batch.grant["messages"])))
         assert consumer.batch_handler
         try:
             # A handler may change its messages, and the smaller calls after a failure need the originals.
@@ -212,7 +242,12 @@ class LeasedBatch:
             if self.is_cancelled or not self._task or isinstance(error, RetryAfterError):
                 raise
             consumer.report(error)
-            consumer.suspects.narrow(self.grant["key_prefix"], self.next, count, next_size)
+            consumer.suspects.narrow(self._prefix, self.next, count, count if self._joined else next_size)
+            joined, self._joined = self._joined, []
+            for batch in joined:
+                batch._caller, count = None, len(batch.grant["messages"])
+                consumer.suspects.narrow(batch._prefix, batch.next, count, count)
+                self._owner.requeue(batch)
             return False
         return True
 
@@ -239,9 +274,11 @@ class LeasedBatch:
         return MainstemError(f"The handler timed out after {seconds} s. Speed it up, or raise timeout_seconds.")
 
     def _fail(self, error: BaseException) -> None:
-        consumer, self._failure = self._owner.consumer, failure_of(error)
+        consumer, failure = self._owner.consumer, failure_of(error)
+        for batch in (self, *self._joined):
+            batch._failure = failure
         if self._call and consumer.batch_handler and not isinstance(error, RetryAfterError):
-            consumer.suspects.narrow(self.grant["key_prefix"], self.next, 1, 1)
+            consumer.suspects.narrow(self._prefix, self.next, 1, 1)
         consumer.report(error, self._call)
 
     async def _read(self) -> list[Any]:

@@ -75,6 +75,7 @@ class Consumer:
     # Takes the calls with 2 to `call_size` messages.
     batch_handler: BatchHandler | None = None
     call_size: int = 1
+    streams_per_call: int = 1
     suspects: Suspects = field(default_factory=Suspects)
     pace: Pace = field(default_factory=Pace)
     # The cluster's limit for retry delays.

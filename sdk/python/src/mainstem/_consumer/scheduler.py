@@ -1,5 +1,6 @@
 """Starts the batches of a worker as slots become free, and decides how many more to fetch."""
 
+import time
 from itertools import takewhile
 
 from .. import _times
@@ -12,11 +13,12 @@ LEASES_MAX = 1000
 
 
 class Scheduler:
-    def __init__(self, slots: Slots) -> None:
+    def __init__(self, slots: Slots, streams_per_call: int) -> None:
         # The batches that wait for a slot, oldest first, with their arrival times.
         self.queued: dict[LeasedBatch, float] = {}
         self._running = 0
         self._slots = slots
+        self._streams_per_call = streams_per_call
         # When the recent fast, successful batches ended.
         self._successes: list[float] = []
         self._asked_at = 0.0
@@ -25,13 +27,14 @@ class Scheduler:
         return len(self.queued) + self._running
 
     def demand(self, now: float) -> int:
-        """Returns the number of leases to ask for: the free slots, plus a prefetch that grows with the throughput."""
+        """Returns how many leases to ask for: enough for the free slots, and a prefetch that follows the throughput."""
         # The prefetch must last for a round trip, so it counts at least the successes since the last request.
         since, self._asked_at = min(now - _times.ACK_SECONDS, self._asked_at), now
         self._successes = [at for at in self._successes if at >= since]
         messages = sum(len(batch.grant.get("messages", ())) for batch in self.queued)
-        prefetch = 2 * len(self._successes) if messages < MESSAGES_MAX else 0
-        return max(0, min(self._slots.free() + prefetch - len(self.queued), LEASES_MAX - len(self)))
+        free = self._slots.free()
+        wanted = free * self._streams_per_call + 2 * len(self._successes) if messages < MESSAGES_MAX else free
+        return max(0, min(wanted - len(self.queued), LEASES_MAX - len(self)))
 
     def fill(self) -> None:
         while not self._slots.is_full():
@@ -41,6 +44,27 @@ class Scheduler:
             del self.queued[batch]
             self._running += 1
             batch.start()
+
+    def join(self, room: int) -> list[LeasedBatch]:
+        """Starts the queued batches that fit into a call with room for this many more messages."""
+        joined: list[LeasedBatch] = []
+        for batch in list(self.queued):
+            if not room or len(joined) + 1 >= self._streams_per_call:
+                break
+            count = len(batch.grant.get("messages", ()))
+            if 0 < count <= room and batch.may_share_call() and self._slots.join(batch):
+                del self.queued[batch]
+                self._running += 1
+                joined.append(batch)
+                room -= count
+        return joined
+
+    def requeue(self, batch: LeasedBatch) -> None:
+        """Reverses `join` for one batch."""
+        self._running -= 1
+        self._slots.release(batch)
+        self.queued[batch] = time.monotonic()
+        self.fill()
 
     def remove(self, batch: LeasedBatch, now: float) -> None:
         if batch.next == batch.grant["next_index"] and now - batch.started_at < _times.ACK_SECONDS:

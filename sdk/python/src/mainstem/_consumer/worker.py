@@ -49,7 +49,7 @@ class Worker:
         self._strays: set[asyncio.Task[None]] = set()
         self._name = f"{socket.gethostname()[:64]}/{secrets.token_hex(6)}"
         self._path = f"{subscription_path(connection, consumer.name)}/fetch"
-        self._batches = Scheduler(self.slots)
+        self._batches = Scheduler(self.slots, consumer.streams_per_call)
         # The batches by lease, each until the server has confirmed its final ack.
         self._held: dict[int, LeasedBatch] = {}
         self._requests: set[asyncio.Task[Response]] = set()
@@ -113,6 +113,12 @@ class Worker:
         """Reports whether other streams are waiting for a slot."""
         return self._more or bool(self._batches.queued)
 
+    def join(self, room: int) -> list[LeasedBatch]:
+        return self._batches.join(room)
+
+    def requeue(self, batch: LeasedBatch) -> None:
+        self._batches.requeue(batch)
+
     def on_progress(self, now: float) -> None:
         self._advanced_at = now
         if now < self._progress_at:
@@ -129,7 +135,7 @@ class Worker:
 
     def on_stray(self, batch: LeasedBatch, call: asyncio.Task[None]) -> None:
         def on_return(_: object) -> None:
-            self._strays.remove(call)
+            self._strays.discard(call)
             self.slots.remove_stray(batch)
             self._end_at = min(self._end_at, time.monotonic())
             self._changed.set()
