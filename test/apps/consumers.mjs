@@ -8,7 +8,8 @@ const [replies, stops, routes] = [new Map(), new Map(), new Map()]
 let calls = 0
 
 function start({ name, subscription, urls, token, pattern, fromNow, onClose, onCancel, blockSeconds, ...settings }) {
-  const { concurrency, leaseSeconds, seconds, shared, timeoutSeconds, batchSize, streamsPerCall, retrySeconds } = settings
+  const { concurrency, leaseSeconds, seconds, shared, timeoutSeconds, batchSize, streamsPerCall, retrySeconds, exclude } = settings
+  if (settings.include) pattern = [pattern, ...settings.include]
   const mainstem = new Mainstem({ url: urls, token: token && (() => token), retrySeconds: 60 })
   async function handler(message, info, batch) {
     const id = ++calls
@@ -31,7 +32,7 @@ function start({ name, subscription, urls, token, pattern, fromNow, onClose, onC
   if (seconds) return routes.set(name, mainstem.webhook(subscription, handler, { ...options, seconds }))
   const { signal } = stops.set(name, new AbortController()).get(name)
   const choices = { ...(fromNow && { from: "now" }), ...(onClose && { wakeOn: "close" }) }
-  const all = { ...options, ...choices, leaseSeconds, shared, signal }
+  const all = { ...options, ...choices, exclude, leaseSeconds, shared, signal }
   const batchHandler = (messages, infos) =>
     handler(messages[0], infos[0], { messages, indexes: infos.map((i) => i.index), streams: infos.map((i) => i.stream) })
   const ended = batchSize

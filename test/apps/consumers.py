@@ -28,6 +28,8 @@ routes: dict[str, Callable[..., Any]] = {}
 def emit(kind: str, name: str, info: MessageInfo | None = None, **event: object) -> None:
     if info:
         event |= {"stream": info.stream, "index": info.index, "key": info.key, "upToDate": info.up_to_date}
+        if appended_at := getattr(info, "appended_at", None):
+            event["appendedAt"] = appended_at.isoformat()
     with lock:
         print(json.dumps({"kind": kind, "name": name, **event}), flush=True)
 
@@ -49,7 +51,11 @@ def start(name: str, command: dict[str, Any]) -> None:
         replies[id] = reply
         batch = {}
         if command["batchSize"]:
-            batch = {"messages": message, "indexes": [one.index for one in info], "streams": [one.stream for one in info]}
+            batch = {
+                "messages": message,
+                "indexes": [one.index for one in info],
+                "streams": [one.stream for one in info],
+            }
             message, info = message[0], info[0]
         counts = {count: getattr(info, count, 0) for count in ("attempt", "crashes")}
         emit("call", name, info, id=id, message=message, **counts, **batch)
@@ -93,10 +99,12 @@ def start(name: str, command: dict[str, Any]) -> None:
     options |= {"start": "now"} if command["fromNow"] else {}
     options |= {"wake_on": "close"} if command["onClose"] else {}
     options |= {"shared": True} if command["shared"] else {}
+    options |= {"exclude": command["exclude"]} if "exclude" in command else {}
     options |= {"streams_per_call": command["streamsPerCall"]} if "streamsPerCall" in command else {}
     options |= {"lease_seconds": command["leaseSeconds"], "stop": stop}
+    pattern = [command["pattern"], *command["include"]] if "include" in command else command["pattern"]
     consume = partial(mainstem.consume_batches, batch_size=size) if (size := command["batchSize"]) else mainstem.consume
-    in_background(partial(consume, subscription, command["pattern"], handler, **options), "end", name)
+    in_background(partial(consume, subscription, pattern, handler, **options), "end", name)
 
 
 threading.Thread(target=loop.run_forever, daemon=True).start()

@@ -27,6 +27,8 @@ type consumerSettings struct {
 	URLs         []string `json:"urls"`
 	Token        string   `json:"token"`
 	Pattern      string   `json:"pattern"`
+	Include      []string `json:"include,omitempty"` // further patterns
+	Exclude      []string `json:"exclude,omitempty"`
 	FromNow      bool     `json:"fromNow"`
 	OnClose      bool     `json:"onClose"`
 	Concurrency  int      `json:"concurrency"`

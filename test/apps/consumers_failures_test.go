@@ -151,6 +151,7 @@ func (s scene) chosenRetryDelay(batchSize int) {
 	time.Sleep(2 * time.Second) // longer than the normal backoff
 	s.equal("the calls", messagesOf(s.of("call", "")), []int{0, 10})
 	s.awaitGroup("the timer", func(g groupStatus) bool { return g.Waiting == 1 && len(g.Stuck) == 0 })
+	s.equal("the errors", len(s.of("error", "/limited")), 0)
 }
 
 func (s scene) batchesNarrowDownToTheBadMessage() {

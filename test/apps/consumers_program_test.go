@@ -102,6 +102,7 @@ func (g *goConsumers) start(t *testing.T, s consumerSettings) {
 		options := client.ConsumeOptions{
 			FromNow: s.FromNow, WakeOnClose: s.OnClose, Concurrency: s.Concurrency, OnError: onError,
 			Lease: time.Duration(s.LeaseSeconds) * time.Second, Shared: s.Shared, Timeout: timeout, StreamsPerCall: s.StreamsPerCall,
+			Include: s.Include, Exclude: s.Exclude,
 		}
 		if s.BatchSize > 0 {
 			err = client.ConsumeBatches(ctx, c, s.Subscription, s.Pattern, s.BatchSize, batchHandler, options)

@@ -55,6 +55,8 @@ var basicScenes = map[string]func(scene){
 	"offset":   scene.dataByOffset,
 	"proxy":    scene.proxyWithoutNodes,
 	"pullwake": scene.existingPullWake,
+	"patterns": scene.patternLists,
+	"times":    scene.appendTimes,
 }
 
 func TestConsumersOfAllLanguages(t *testing.T) {
@@ -108,6 +110,51 @@ func (s scene) failureWithinAnAppend() {
 	s.await(s.T, 1, "success", "/good")
 	isFixed.Store(true)
 	s.equal("the messages", messagesOf(s.await(s.T, 1201, "success", "/bad")), numbers(0, 1201))
+}
+
+func (s scene) patternLists() {
+	s.append("a/test", 0)
+	s.append("a/1", 1)
+	s.append("c/1", 3)
+	end := s.append("b é/1", 2)
+	old := consumerSettings{Pattern: s.name + "/b é/*", Include: []string{s.name + "/a/*"}, Exclude: []string{s.name + "/a/test"}}
+	first := s.worker("first", old, nil)
+	s.await(s.T, 2, "success", "")
+	s.awaitAcknowledged("b%20%C3%A9/1", end)
+	first.stop()
+	s.await(s.T, 1, "end", "")
+
+	s.worker("wide", consumerSettings{Pattern: s.name + "/*/1"}, nil)
+	text := s.await(s.T, 2, "end", "")[1].Text
+	if !strings.Contains(text, " except "+s.name+"/a/test on append, not as ") || !strings.Contains(text, "`mainstem subscription set-patterns ") {
+		s.Errorf("got the error %q", text)
+	}
+	old.LeaseSeconds = 60 // The node refuses this request, so the client compares the lists.
+	second := s.worker("second", old, nil)
+	s.awaitAcknowledged("a/1", s.append("a/1", 4))
+	second.stop()
+	s.equal("the error", s.await(s.T, 3, "end", "")[2].Text, "")
+
+	s.manage(http.MethodPost, "/patterns", `{"patterns":["`+s.name+`/*/1"],"from":"start"}`)
+	s.worker("late", old, nil)
+	s.equal("the messages", slices.Sorted(slices.Values(messagesOf(s.await(s.T, 4, "success", "")))), []int{1, 2, 3, 4})
+}
+
+func (s scene) appendTimes() {
+	s.append("s", 0, 1)
+	time.Sleep(5 * time.Millisecond)
+	s.append("s", 2)
+	c := harness.NewClient(s.url)
+	defer c.CloseIdle()
+	path := "/v1/stream/" + s.name + "/s?before=now&limit=3&view=appends"
+	a, err := c.Do(s.Context(), http.MethodGet, path, harness.Headers("Authorization", "Bearer "+s.token), nil)
+	s.check(err)
+	var appends []struct{ Time time.Time }
+	s.check(json.Unmarshal(a.Body, &appends))
+	s.start(consumerSettings{}, nil)
+	for i, e := range s.await(s.T, 3, "success", "") {
+		s.equal("the append time", e.AppendedAt.UnixMilli(), appends[i/2].Time.UnixMilli())
+	}
 }
 
 func (s scene) slowStream() {

@@ -313,8 +313,9 @@ export class Mainstem extends Reader {
   }
 
   /**
-   * Calls a handler for every message in the JSON streams that match a pattern. Delivery is at least once, and in
-   * order within each stream. It creates the named [subscription](guides/subscriptions.md) if necessary.
+   * Calls a handler for every message in the JSON streams that match a pattern, or any pattern of a list.
+   * Delivery is at least once, and in order within each stream. It creates the named
+   * [subscription](guides/subscriptions.md) if necessary.
    *
    * ```ts
    * await mainstem.consume("mailer", "orders/*", (order, { key }) => show([key, order]))
@@ -323,11 +324,12 @@ export class Mainstem extends Reader {
    * [If the handler throws](guides/subscriptions.md#if-the-handler-fails), the message is retried.
    *
    * It runs until `signal` aborts, and survives outages. It throws if the token is rejected, if a proxy refuses the
-   * fetch request, or if the subscription is deleted or has a different pattern, type or `wakeOn`.
+   * fetch request, or if the subscription is deleted or has other patterns, another type or another `wakeOn`.
+   * To change its patterns, run `mainstem subscription set-patterns`.
    */
   async consume<T = unknown>(
     name: string,
-    pattern: string,
+    pattern: string | readonly string[],
     handler: MessageHandler<T>,
     options: ConsumeOptions = {},
   ): Promise<void> {
@@ -354,7 +356,7 @@ export class Mainstem extends Reader {
    */
   async consumeBatches<T = unknown>(
     name: string,
-    pattern: string,
+    pattern: string | readonly string[],
     handler: (messages: T[], infos: MessageInfo[]) => unknown,
     options: BatchOptions = {},
   ): Promise<void> {

@@ -34,13 +34,28 @@ async function run(
 it("the info of a message keeps all its fields in a copy", async () => {
   let info!: MessageInfo
   await run(
-    ({ seq }) => ({ streams: seq === 1 ? [grant] : [] }),
+    ({ seq }) => ({ streams: seq === 1 ? [{ ...grant, times: [[0, 5000]] }] : [] }),
     (_, given) => (info = given),
   )
-  const { signal, ...plain } = { ...info }
+  const { signal, appendedAt, ...plain } = { ...info }
+  assert.deepEqual(appendedAt, new Date(5000))
   assert.deepEqual(plain, { stream: "a", index: 0, key: "a:7:0", upToDate: false, attempt: 2, crashes: 0 })
   assert.deepEqual([signal === info.signal, signal.aborted], [true, false])
 })
+
+for (const [times, want] of [
+  [JSON.parse("[[3,10],[5,20],[6,30]]") as unknown, [10, 10, 20, 30, 30]],
+  [undefined, Array<undefined>(5).fill(undefined)],
+]) {
+  it(`each message gets its append time from ${JSON.stringify(times)}`, async () => {
+    const got: unknown[] = []
+    await run(
+      ({ seq }) => ({ streams: seq > 1 ? [] : [{ ...grant, index: 3, next_index: 8, messages: [..."abcde"], times }] }),
+      (_, { appendedAt }) => void got.push(appendedAt?.getTime()),
+    )
+    assert.deepEqual(got, want)
+  })
+}
 
 for (const waited_ms of [0, 600_000]) {
   it(`a lease counts from its request plus a wait of ${waited_ms} ms, and not from its arrival`, async () => {
@@ -204,16 +219,21 @@ for (const [seconds, max_retry_after_ms, sent] of [
   ["soon", 9000],
   ["Fri, 31 Dec 2100 23:59:59 GMT", 9000, 9000],
   ["Sun, 06 Nov 1994 08:49:37 GMT", 9000],
+  [0.0001, 9000, 1],
+  [new Date(0), 9000, 1],
+  [new Date("2200-01-01"), 2_592_000_000, 2_592_000_000],
+  [new Date(NaN), 9000],
   [null, 9000],
   [-1, 9000],
   [1],
 ] as const) {
-  it(`a retry delay of ${seconds} s with the limit ${max_retry_after_ms} is sent as ${sent}`, async () => {
-    const { requests } = await run(
+  it(`a retry delay of ${String(seconds)} with the limit ${max_retry_after_ms} is sent as ${sent}`, async () => {
+    const { requests, errors } = await run(
       ({ seq }) => ({ streams: seq === 1 ? [grant] : [], max_retry_after_ms }),
       () => Promise.reject(new RetryAfterError(seconds)),
     )
     assert.equal(finalAck(requests).retry_after_ms, sent)
+    assert.equal(errors.length, sent || !max_retry_after_ms ? 0 : 1)
   })
 }
 
@@ -222,15 +242,17 @@ it("a retry delay can be an HTTP date in any of its three forms", (t) => {
   for (const date of ["Mon, 04 Jan 2027 08:00:30 GMT", "Monday, 04-Jan-27 08:00:30 GMT", "Mon Jan  4 08:00:30 2027"]) {
     assert.equal(new RetryAfterError(date).seconds, 30)
   }
+  assert.equal(new RetryAfterError(new Date("2027-01-04T08:00:30Z")).seconds, 29.5)
 })
 
-it("the default log has one line for a retry delay, and the stack of any other error", (t) => {
+it("the default log omits a delay, has one line for a retry without one, and the stack of any other error", (t) => {
   const logged: string[] = []
   t.mock.method(console, "error", (...parts: unknown[]) => logged.push(format(...parts)))
   const consumer = { name: "c" } as Consumer
-  report(consumer, new RetryAfterError(2, { cause: new Error("too\nfast") }))
+  report(consumer, new RetryAfterError(2))
+  report(consumer, new RetryAfterError(null, { cause: new Error("too\nfast") }))
   report(consumer, new Error("bad"))
-  assert.equal(logged[0], "The consumer c has an error: The handler asked for a retry in 2 s: too fast")
+  assert.equal(logged[0], "The consumer c has an error: The handler asked for a retry: too fast")
   assert.match(logged[1]!, /bad\n +at /)
 })
 
@@ -239,4 +261,23 @@ it("consumeBatches names the argument that is wrong", async () => {
   const handler = () => {}
   await assert.rejects(mainstem.consumeBatches("c", "*", {} as never), { message: /^The handler is not a function\./ })
   await assert.rejects(mainstem.consumeBatches("c", "*", handler, { batchSize: 0 }), { message: /^batchSize is not/ })
+  await assert.rejects(mainstem.consumeBatches("c", "*", handler, { streamsPerCall: 0 }), /streamsPerCall is not/)
+  await assert.rejects(mainstem.consumeBatches("c", [], handler), /list of patterns is empty/)
 })
+
+for (const [pattern, exclude, sent] of [
+  [["a b/*", "a b/*"], [], { pattern: "a%20b/*" }],
+  [["b/*", "a/*"], [], { patterns: ["a/*", "b/*"] }],
+  ["a/*", "a/é", { patterns: ["a/*"], exclude: ["a/%C3%A9"] }],
+] as const) {
+  it(`a consumer subscribes with ${JSON.stringify(sent)}`, async () => {
+    let body: unknown
+    const fetch = (_: unknown, init?: RequestInit) => {
+      body = JSON.parse(init!.body as string)
+      return Promise.resolve(Response.json({ reason: "LEVEL", detail: "upgrade first" }, { status: 409 }))
+    }
+    const consumed = new Mainstem({ url: "http://127.0.0.1:1", fetch }).consume("c", pattern, () => {}, { exclude })
+    await assert.rejects(consumed, { reason: "LEVEL" })
+    assert.deepEqual(body, { type: "fetch", ...sent, wake_on: ["append"], lease_ttl_ms: 30_000, from: "start" })
+  })
+}

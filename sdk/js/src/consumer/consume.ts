@@ -10,7 +10,7 @@ import type { BatchOptions, ConsumeOptions, HandlerOptions, WebhookOptions } fro
 import { Pace } from "./pace.ts"
 import { exclusivePolicy, sharedPolicy, webhookPolicy } from "./policy.ts"
 import { Slots } from "./slots.ts"
-import { subscribe } from "./subscription.ts"
+import { type Patterns, subscribe } from "./subscription.ts"
 import { Suspects } from "./suspects.ts"
 import { Worker } from "./worker.ts"
 
@@ -59,7 +59,7 @@ function checkCounts(options: Record<string, number>): void {
 }
 
 /** Handles the messages of a subscription until the signal is aborted. */
-export async function consume(consumer: Consumer, pattern: string, options: ConsumeOptions): Promise<void> {
+export async function consume(consumer: Consumer, pattern: Patterns, options: ConsumeOptions): Promise<void> {
   const { shared = false, signal } = options
   const policy = shared ? sharedPolicy() : exclusivePolicy(consumer)
   let isSubscribed = false

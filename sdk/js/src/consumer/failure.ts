@@ -2,8 +2,8 @@
 import { MainstemError, shareWithCopies } from "../errors.ts"
 
 /**
- * Throw this from a consumer's handler to choose when its message is retried. Only that stream waits, and it
- * occupies no slot meanwhile.
+ * Throw this from a consumer's handler to get its message again later, as a [timer](guides/timers.md) or after a
+ * rate limit. Only that stream waits, and it occupies no slot meanwhile.
  *
  * ```ts
  * function checkRateLimit({ status, headers }: Response) {
@@ -11,17 +11,17 @@ import { MainstemError, shareWithCopies } from "../errors.ts"
  * }
  * ```
  *
- * The delay is limited to ten minutes, and the call counts as an attempt. `seconds` can be the text of a
- * `Retry-After` header, with a number or a date. If it gives no positive delay, the normal
- * backoff applies.
+ * `when` is a number of seconds, a `Date`, or the text of a `Retry-After` header. The delay is limited to 30 days. The
+ * call counts as an attempt, but not as a failure, and `onError` does not get it. A past `Date` means at once. With
+ * any other value that gives no positive delay, the call fails like any other.
  */
 export class RetryAfterError extends MainstemError {
   override name = "RetryAfterError"
   /** The requested delay, or 0 for the normal backoff. */
   readonly seconds: number
 
-  constructor(seconds: number | string | null | undefined, options: { cause?: unknown } = {}) {
-    const delay = Math.max(secondsOf(seconds) || 0, 0)
+  constructor(when: number | Date | string | null | undefined, options: { cause?: unknown } = {}) {
+    const delay = Math.max(secondsOf(when) || 0, 0)
     super(`The handler asked for a retry${delay ? ` in ${delay} s` : ""}`, options)
     this.seconds = delay
   }
@@ -42,7 +42,9 @@ export function failureOf(error: unknown): Failure {
   return { text: shorten(describe(error)) || "The handler failed.", delayMs }
 }
 
-function secondsOf(retryAfter: number | string | null | undefined): number {
+function secondsOf(retryAfter: number | Date | string | null | undefined): number {
+  // The time can pass between the handler's check and this call.
+  if (retryAfter instanceof Date) return Math.max(retryAfter.getTime() - Date.now(), 1) / 1000
   if (typeof retryAfter !== "string" || !Number.isNaN(Number(retryAfter))) return Number(retryAfter)
   // An HTTP date is always in GMT, but one of its obsolete forms omits the zone.
   const date = Date.parse(retryAfter.endsWith("GMT") ? retryAfter : `${retryAfter} GMT`)

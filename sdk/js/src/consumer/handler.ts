@@ -12,9 +12,11 @@ export interface MessageInfo {
   index: number
   /** An idempotency key that is stable across redeliveries and unique within the cluster. */
   key: string
+  /** When the cluster stored the message. It is missing if a node of version 0.7.0 has delivered it. */
+  appendedAt: Date
   /** Whether this was the last message of the stream when the consumer read it. */
   upToDate: boolean
-  /** The attempt number, starting at 1. Errors, timeouts and expired leases count, across all workers. */
+  /** The attempt number, starting at 1. Errors, delays, timeouts and expired leases count, across all workers. */
   attempt: number
   /**
    * How many earlier attempts ended with an expired lease, usually because the process died. Errors and timeouts
@@ -70,11 +72,12 @@ export function messageInfo(
   stream: string,
   index: number,
   keyPrefix: string,
+  appendedAt: Date | undefined,
   upToDate: boolean,
   attempt: number,
   crashes = 0,
 ) {
-  const info = { stream, index, key: keyPrefix + index, upToDate, attempt, crashes }
+  const info = { stream, index, key: keyPrefix + index, appendedAt, upToDate, attempt, crashes }
   return Object.defineProperty(info, "signal", lazySignal) as MessageInfo
 }
 
@@ -89,8 +92,9 @@ export function usesSignal(info: MessageInfo): boolean {
   return controllers.has(info)
 }
 
-/** Passes an error to `onError`, whose own failure must not end the consumer. */
+/** Passes an error to `onError`, whose own failure must not end the consumer. A chosen delay is no error. */
 export function report({ name, onError }: Consumer, error: unknown, info?: MessageInfo): void {
+  if (error instanceof RetryAfterError && error.seconds) return
   const place = info ? ` at message ${info.index} of ${info.stream}` : ""
   const log = (cause: unknown) => console.error("%s", `The consumer ${name} has an error${place}:`, cause)
   if (onError) new Promise((resolve) => resolve(onError(error, info))).catch(log)

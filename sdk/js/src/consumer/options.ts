@@ -29,6 +29,12 @@ export interface HandlerOptions {
 /** The options of `mainstem.consume`. */
 export interface ConsumeOptions extends HandlerOptions {
   /**
+   * One or more patterns of streams to leave out.
+   *
+   * @defaultValue none.
+   */
+  exclude?: string | readonly string[]
+  /**
    * Shares the streams among all workers, like a consumer group. Each stream is leased to one worker at a time, so
    * its messages stay in order. Without this option, one process works while the
    * others stand by.

@@ -14,6 +14,8 @@ export interface Grant {
   key_prefix: string
   messages?: unknown[]
   offset?: string
+  /** Pairs of an index and the append time of the messages from there on. */
+  times?: [number, number][]
   up_to_date?: boolean
   trimmed?: boolean
   error?: string
@@ -21,6 +23,17 @@ export interface Grant {
 
 // The largest `limit` of a request with view=appends.
 const describedMax = 1000
+
+/** Returns the append time of each message of a grant. */
+export function appendTimes({ times = [], next_index }: Grant): Date[] {
+  const dates: Date[] = []
+  for (const [i, [from, ms]] of times.entries()) {
+    const date = new Date(ms)
+    const end = times[i + 1]?.[0] ?? next_index
+    for (let index = from; index < end; index++) dates.push(date)
+  }
+  return dates
+}
 
 /** Returns the first messages of a grant that has only their offset. */
 export async function readGrant(connection: Connection, grant: Grant, signal: AbortSignal): Promise<unknown[]> {

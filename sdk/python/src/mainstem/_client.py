@@ -15,6 +15,7 @@ from ._connection import JSON, NO_RULES, Cluster, Connection, Request, Response,
 from ._consumer.consume import Webhook, consume
 from ._consumer.handler import BatchHandler, Consumer, Handler, OnError
 from ._consumer.stopping import until
+from ._consumer.subscription import selection_of
 from ._credentials import Token
 from ._labels import LabelFilter, Labels, label_headers
 from ._messages import JSON_TYPE, array_of, checkpoint_headers, encode, encode_as, escape_id, is_json, listed
@@ -742,9 +743,10 @@ class Mainstem:
     async def consume(
         self,
         name: str,
-        pattern: str,
+        pattern: str | Sequence[str],
         handler: Handler,
         *,
+        exclude: str | Sequence[str] = (),
         start: Literal["start", "now"] = "start",
         wake_on: Literal["append", "close"] = "append",
         concurrency: int = 16,
@@ -754,7 +756,7 @@ class Mainstem:
         on_error: OnError | None = None,
         stop: asyncio.Event | None = None,
     ) -> None:
-        """Calls a handler for every message in the JSON streams that match a pattern.
+        """Calls a handler for every message in the JSON streams that match a pattern, or any pattern of a list.
 
         Delivery is at least once, and in order within each stream. The call creates the named
         [subscription](guides/subscriptions.md) if necessary.
@@ -769,7 +771,8 @@ class Mainstem:
         [If the handler raises an exception](guides/subscriptions.md#if-the-handler-fails), the message is retried.
 
         It runs until `stop` is set, and survives outages. It raises an error if the token is rejected, or if the
-        subscription is deleted or has a different pattern, type or `wake_on`.
+        subscription is deleted or has other patterns, another type or another `wake_on`. To change its patterns, run
+        `mainstem subscription set-patterns`.
 
         With `shared` or `timeout_seconds`, an async handler is cancelled if it times out or its lease is lost. The
         blocking client calls the handler in threads, which cannot be cancelled. If a call is still running five seconds
@@ -777,6 +780,7 @@ class Mainstem:
         waits for the call in this process, unless the cursor has passed its message, as after a skip.
 
         Args:
+            exclude: One or more patterns of streams to leave out.
             start: Where a new subscription starts in existing streams. `"now"` skips their stored messages. An existing
                 subscription always resumes from its cursors.
             wake_on: With `"close"`, a stream's messages are delivered only once it is closed. The last one has
@@ -800,14 +804,16 @@ class Mainstem:
                 client takes a `threading.Event`, and also stops at a `KeyboardInterrupt`.
         """
         consumer = Consumer(name, handler, concurrency, on_error, timeout_seconds, shared)
-        await until(stop, consume(consumer, self._connection, pattern, start, wake_on, lease_seconds))
+        selection = selection_of(pattern, exclude)
+        await until(stop, consume(consumer, self._connection, selection, start, wake_on, lease_seconds))
 
     async def consume_batches(
         self,
         name: str,
-        pattern: str,
+        pattern: str | Sequence[str],
         handler: BatchHandler,
         *,
+        exclude: str | Sequence[str] = (),
         batch_size: int = 100,
         streams_per_call: int = 1,
         start: Literal["start", "now"] = "start",
@@ -838,6 +844,7 @@ class Mainstem:
         Batch boundaries can change on redelivery, so deduplicate by message.
 
         Args:
+            exclude: As in [`Mainstem.consume`](#mainstemconsume).
             batch_size: The maximum number of messages per call.
             streams_per_call: The maximum number of streams per call, each in order. Raise it if each stream has only a
                 few messages. `concurrency` then counts calls. A call's streams share its timeout, its cancellation and
@@ -860,7 +867,8 @@ class Mainstem:
             name, lambda one, info: handler([one], [info]), concurrency, on_error, timeout_seconds, shared
         )
         consumer.batch_handler, consumer.call_size, consumer.streams_per_call = handler, batch_size, streams_per_call
-        await until(stop, consume(consumer, self._connection, pattern, start, wake_on, lease_seconds))
+        selection = selection_of(pattern, exclude)
+        await until(stop, consume(consumer, self._connection, selection, start, wake_on, lease_seconds))
 
     def webhook(
         self,

@@ -4,6 +4,7 @@ import json
 import math
 import time
 from contextlib import suppress
+from datetime import datetime, timedelta
 from email.utils import mktime_tz, parsedate_tz
 
 
@@ -99,16 +100,23 @@ class InvalidRequestError(MainstemError):
 
 
 class RetryAfterError(MainstemError):
-    """Raise this in a consumer's handler to choose when its message is retried.
+    """Raise this in a consumer's handler to get its message again later, as a [timer](guides/timers.md) does.
 
-    Only that stream waits, and it occupies no slot meanwhile. The delay is limited to ten minutes, and the call counts
-    as an attempt. `seconds` can be the text of a `Retry-After` header, with a number or a date. If it gives no
-    positive delay, the normal backoff applies.
+    Only that stream waits, and it occupies no slot meanwhile. `seconds` is a number, a `timedelta`, an aware
+    `datetime`, or the text of a `Retry-After` header. The delay is limited to 30 days. The call counts as an attempt,
+    but not as a failure, and `on_error` does not get it. A past `datetime` means at once. With any other value that
+    gives no positive delay, the call fails like any other.
     """
 
-    def __init__(self, seconds: float | str | None) -> None:
+    def __init__(self, seconds: float | timedelta | datetime | str | None) -> None:
         self.seconds: float = 0
         """The requested delay, or 0 for the normal backoff."""
+        if isinstance(seconds, timedelta):
+            seconds = seconds.total_seconds()
+        elif isinstance(seconds, datetime):
+            if seconds.utcoffset() is None:
+                raise InvalidRequestError("The datetime has no time zone. Pass one with tzinfo, such as timezone.utc.")
+            seconds = max(seconds.timestamp() - time.time(), 0.001)  # The time can pass after the handler's check.
         with suppress(ValueError, OverflowError):
             if isinstance(seconds, str) and (date := parsedate_tz(seconds)):
                 seconds = math.ceil(mktime_tz(date) - time.time())

@@ -2,10 +2,11 @@
 
 import json
 import time
+from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from mainstem import RetryAfterError
+from mainstem import InvalidRequestError, RetryAfterError
 from mainstem._consumer.failure import failure_of
 from mainstem._consumer.handler import Consumer
 from mainstem._consumer.response import decode_without_recursion
@@ -40,12 +41,23 @@ def test_a_retry_delay_can_be_an_http_date(monkeypatch: pytest.MonkeyPatch, date
     assert RetryAfterError(date).seconds == delay
 
 
-def test_the_default_log_has_one_line_for_a_retry_delay(caplog: pytest.LogCaptureFixture) -> None:
-    consumer, error = Consumer("c", print, 1, None, None), RetryAfterError(2)
+def test_a_retry_delay_can_be_a_datetime_or_a_timedelta(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(time, "time", lambda: 1_799_049_600.5)
+    due = datetime(2027, 1, 4, 9, 0, 30, tzinfo=timezone(timedelta(hours=1)))
+    assert RetryAfterError(due).seconds == 29.5
+    assert RetryAfterError(due - timedelta(minutes=1)).seconds == 0.001
+    assert RetryAfterError(timedelta(days=2)).seconds == 172_800
+    with pytest.raises(InvalidRequestError, match="no time zone"):
+        RetryAfterError(due.replace(tzinfo=None))
+
+
+def test_the_default_log_omits_a_delay_and_has_one_line_for_a_retry(caplog: pytest.LogCaptureFixture) -> None:
+    consumer, error = Consumer("c", print, 1, None, None), RetryAfterError(None)
+    consumer.report(RetryAfterError(2))
     error.__cause__ = ValueError("too\nfast")
     consumer.report(error)
     consumer.report(ValueError("bad"))
-    assert caplog.messages[0].endswith("The handler asked for a retry in 2 s: ValueError: too fast")
+    assert caplog.messages[0].endswith("The handler asked for a retry: ValueError: too fast")
     assert [bool(record.exc_info) for record in caplog.records] == [False, True]
 
 

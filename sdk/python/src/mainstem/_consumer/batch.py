@@ -15,7 +15,7 @@ from ..errors import PermissionError as DeniedError
 from .failure import Failure, failure_of
 from .handler import Consumer, MessageInfo
 from .policy import Policy
-from .reads import end_of_append, read_grant
+from .reads import append_times, end_of_append, read_grant
 from .slots import Slots
 
 
@@ -55,6 +55,7 @@ class LeasedBatch:
         self._owner = owner
         self._prefix, self._first = grant["key_prefix"], self.next
         self._last = grant["next_index"] - 1 if grant.get("up_to_date") else None
+        self._append_times = append_times(grant)
         self._failure: Failure | None = None
         # The first message of the running call.
         self._call: MessageInfo | None = None
@@ -215,6 +216,8 @@ class LeasedBatch:
 
     def _info_at(self, index: int) -> MessageInfo:
         info = MessageInfo(self.stream, index, f"{self._prefix}{index}", index == self._last)
+        if self._append_times:
+            info._appended_at = self._append_times[index - self._first]
         if index == self._first:
             info.attempt, info.crashes = self.grant["attempt"], self.grant.get("crashes", 0)
         return info

@@ -1,6 +1,7 @@
 """`consume` and `webhook`. Both run a worker."""
 
 import asyncio
+from typing import Any
 
 from .. import _times
 from .._connection import Connection
@@ -15,12 +16,17 @@ from .worker import Worker
 
 
 async def consume(
-    consumer: Consumer, connection: Connection, pattern: str, start: str, wake_on: str, lease_seconds: float
+    consumer: Consumer,
+    connection: Connection,
+    selection: dict[str, Any],
+    start: str,
+    wake_on: str,
+    lease_seconds: float,
 ) -> None:
     """Handles the messages of a subscription until it is cancelled."""
     while True:
         try:
-            await subscribe(consumer, connection, pattern, start, wake_on, lease_seconds)
+            await subscribe(consumer, connection, selection, start, wake_on, lease_seconds)
             break
         except UnavailableError as error:
             if connection.is_closed:

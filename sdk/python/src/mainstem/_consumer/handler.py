@@ -5,7 +5,8 @@ import inspect
 import logging
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any
+from datetime import datetime, timedelta, timezone
+from typing import Any, cast
 
 from .._tasks import keep
 from ..errors import InvalidRequestError, RetryAfterError
@@ -14,13 +15,14 @@ from .pace import Pace
 from .suspects import Suspects
 
 _logger = logging.getLogger("mainstem.consumer")
+_EPOCH = datetime.fromtimestamp(0, timezone.utc)
 
 
 @dataclass
 class MessageInfo:
     """The metadata that a handler receives with its message."""
 
-    __slots__ = ("_attempt", "_crashes", "index", "key", "stream", "up_to_date")
+    __slots__ = ("_appended_at", "_attempt", "_crashes", "index", "key", "stream", "up_to_date")
 
     stream: str
     """The name of the stream."""
@@ -33,8 +35,20 @@ class MessageInfo:
     """This was the last message of the stream when the consumer read it."""
 
     @property
+    def appended_at(self) -> datetime:
+        """When the cluster stored the message, in UTC. It is `None` if a node of version 0.7.0 has delivered it.
+        Comparisons and `asdict` omit it, and a unit test can assign it.
+        """
+        value: Any = getattr(self, "_appended_at", None)
+        return _EPOCH + timedelta(milliseconds=value) if isinstance(value, int) else cast(datetime, value)
+
+    @appended_at.setter
+    def appended_at(self, value: datetime) -> None:
+        self._appended_at: datetime | int = value  # The worker stores Unix milliseconds, which is faster.
+
+    @property
     def attempt(self) -> int:
-        """The attempt number, starting at 1. Errors, timeouts and expired leases count, across all workers.
+        """The attempt number, starting at 1. Errors, delays, timeouts and expired leases count, across all workers.
         Comparisons and `asdict` omit it.
         """
         return getattr(self, "_attempt", 1)
@@ -94,7 +108,9 @@ class Consumer:
         return isinstance(self.batch_handler or self.handler, BlockingHandler)
 
     def report(self, error: BaseException, info: MessageInfo | None = None) -> None:
-        """Passes an error to `on_error`, whose own failure must not end the consumer."""
+        """Passes an error to `on_error`, whose own failure must not end the consumer. A chosen delay is no error."""
+        if isinstance(error, RetryAfterError) and error.seconds:
+            return
         place = f" at message {info.index} of {info.stream}" if info else ""
 
         async def call(on_error: OnError) -> None:

@@ -1,5 +1,6 @@
 """The stream reads that a batch needs beside the fetch request."""
 
+from itertools import pairwise
 from typing import Any
 
 from .._connection import Connection, Request
@@ -9,6 +10,14 @@ from .response import decode_response
 
 # The largest `limit` of a request with view=appends.
 _DESCRIBED_MAX = 1000
+
+
+def append_times(grant: dict[str, Any]) -> list[int]:
+    """Returns the append time of each message of a grant, in Unix milliseconds. A node of 0.7.0 sends none."""
+    times: list[int] = []
+    for (start, ms), (end, _) in pairwise([*grant.get("times", ()), (grant["next_index"], 0)]):
+        times += [ms] * (end - start)
+    return times
 
 
 async def read_grant(connection: Connection, grant: dict[str, Any]) -> list[Any]:
