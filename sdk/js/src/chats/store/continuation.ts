@@ -102,7 +102,7 @@ async function finishedEvents(chat: Chat, runId: string, end: End, unstarted: Se
   const ofEnd = await keptOf(all.flatMap((event) => (held.has(event) ? [held.get(event), event] : [event])))
 
   const name = chat.runs.nameOf(runId)
-  const records = (await chat.mainstem.info(name)) ? chat.mainstem.messages(name, { live: false }) : []
+  const records = (await chat.mainstem.info(name)) ? recordsOf(chat, name) : []
   const ofStream = (await keptOf(records).catch(ignore(NotFoundError))) ?? []
   const effects = (events: UIMessageChunk[]) => events.filter(hasEffect).length
   const kept = effects(ofStream) >= effects(ofEnd) && sizeOf(ofStream) > sizeOf(ofEnd) ? ofStream : ofEnd
@@ -140,4 +140,9 @@ async function keptOf(records: Iterable<unknown> | AsyncIterable<unknown>): Prom
     if (typeOf(record) !== "error") progress.add(record)
   }
   return progress.kept().events
+}
+
+// `messages` would throw at the end of a run that has failed.
+async function* recordsOf(chat: Chat, name: string): AsyncGenerator {
+  for await (const batch of chat.mainstem.read(name, { live: false })) yield* batch.messages
 }

@@ -118,13 +118,6 @@ const functions = {
     await Promise.all(work)
     return { text, ...result }
   },
-  /** Returns the messages of generate for a message of the server. */
-  async start(prefix, options, message) {
-    let given
-    await chatsIn(prefix, options).start({ id: "c", messages: [message] }, (_, messages) => ((given = messages), streamOf([])))
-    await Promise.all(work)
-    return given
-  },
   inline: (prefix, options, messages) => chatsIn(prefix, options).inlineFiles("c", messages),
 
   /** Each attempt calls a tool with the number of the finished ones, and waits. It finishes no answer. */

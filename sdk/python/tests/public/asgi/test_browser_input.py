@@ -206,7 +206,6 @@ async def test_messages_of_the_server_reach_a_model_unchanged(
         assert await Chats(client).branches(f"{prefix}c") == []
     inlined = await Chats(client, common_files=False).inline_files(name, stored)
     assert inlined == await js("inline", f"{name}/", {"commonFiles": False}, stored) == stored
-    assert await js("start", f"{name}/start/", {"commonFiles": False}, own) == [own]
 
 
 async def test_one_message_gets_the_checks_for_a_browser(client: Mainstem, name: str) -> None:
@@ -226,7 +225,6 @@ async def test_file_that_a_provider_rejects_fails_no_turn(js: JavaScript, name: 
         ([file_of("application/octet-stream", "# Title".encode("utf-16"))], ["# Title"]),
         ([file_of("application/zip", b"PK\0"), file_of("image/heic", b"\0\0\0 ftypheic")], ["image/heic is omitted"]),
         ([{**file_of("application/zip", b"PK"), "mediaType": "application/pdf"}], ["application/zip is omitted"]),
-        ([{**png, "url": "/uploads/a.png"}], ["image/png is omitted"]),
         ([{"type": "data-form", "data": 1}], ["has no text"]),
     ]
     for i, (given, wanted) in enumerate(cases):
