@@ -164,6 +164,20 @@ func TestAKeyWithoutAdminFindsTheReplaysOfItsOwnStreams(t *testing.T) {
 	}
 }
 
+func TestACopyChecksEachPatternAndExclusionOfASubscription(t *testing.T) {
+	_, from := dev(t)
+	streamRequest(t, "PUT", from+"/returns/1", "refunded")
+	file := works(t, from, "", "", "export")
+	_, to := dev(t)
+	works(t, to, "", "", "subscription", "create", "audit", "--pattern=**", "--exclude=returns/*", "--url", to)
+	works(t, to, "", "", "subscription", "create", "payouts", "--pattern=orders/*", "--pattern=returns/*", "--url", to)
+	wantFailure(t, to, file, []string{"import"}, "again: payouts;")
+	works(t, to, file, "imported 1 stream", "import", "--on-replay=skip")
+	if out := works(t, to, "", "", "subscription", "show", "payouts", "--url", to); !strings.Contains(out, "0 streams") {
+		t.Fatalf("got %s, want no backlog", out)
+	}
+}
+
 func TestAnExpiryInThePastIsRefused(t *testing.T) {
 	_, base := dev(t)
 	streamRequest(t, "PUT", base+"/s", "data")

@@ -60,7 +60,7 @@ type replayGuard struct {
 // coverage is the set of streams that a subscription delivers.
 type coverage struct {
 	id       string
-	pattern  *subs.Pattern // nil for none
+	patterns subs.Matcher
 	explicit map[stream.Name]bool
 }
 
@@ -245,7 +245,7 @@ func (g *replayGuard) covering(ctx context.Context, text string) (ids []string, 
 		return g.ask(ctx, name)
 	}
 	for _, s := range g.subscriptions {
-		if s.explicit[name] || s.pattern != nil && s.pattern.Match(name) {
+		if s.explicit[name] || s.patterns.Match(name) {
 			ids = append(ids, s.id)
 		}
 	}
@@ -310,12 +310,11 @@ func (g *replayGuard) load(ctx context.Context) error {
 }
 
 func coverageOf(d subscriptionDetails) coverage {
-	c := coverage{id: d.ID, explicit: map[stream.Name]bool{}}
-	if d.Pattern != nil {
-		if pattern, rejection := subs.ParsePattern(*d.Pattern); rejection == nil {
-			c.pattern = &pattern
-		}
+	patterns := subs.Patterns{Include: d.Patterns, Exclude: d.Exclude}
+	if len(d.Patterns) == 0 && d.Pattern != nil {
+		patterns.Include = []string{*d.Pattern}
 	}
+	c := coverage{id: d.ID, patterns: patterns.Matcher(), explicit: map[stream.Name]bool{}}
 	for _, link := range d.Streams {
 		if link.LinkType == "explicit" {
 			c.explicit[stream.Name(link.Path)] = true
