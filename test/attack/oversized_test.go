@@ -52,6 +52,7 @@ func TestASmallNodeRefusesOversizedRequests(t *testing.T) {
 		{"POST", group + "/fetch", key, `{"worker":"w","acks":[`, `{},`, `{}]}`},
 		{"POST", group + "/fetch", key, `{"worker":"`, `aaa`, `"}`},
 		{"PUT", group, key, `{"type":"fetch","streams":[`, `"",`, `""]}`},
+		{"POST", group + "/patterns", key, `{"from":"now","patterns":[`, `"",`, `""]}`},
 		{"POST", "/v1/appends", key, `[`, `{},`, `{}]`},
 		{"POST", "/v1/reads", key, `[{"prefix":"","label":[`, `"",`, `""]}]`},
 		{"POST", "/v1/stream/s", key, `[`, `{},`, `}`},
