@@ -257,7 +257,6 @@ var (
 		What: "the source has another content type", Remedy: "omit Content-Type"})
 	_ = streams.add(Kind{Status: 409, Reason: "CONFIG_MISMATCH", Cause: "SETTINGS", rejection: stream.ConfigMismatch,
 		What: "the stream exists with another configuration", Remedy: "send the configuration that HEAD returns, or use another path"})
-	// The packages for JavaScript and Python of an earlier release search the detail for "different closed status".
 	ExistsClosed = streams.add(Kind{Status: 409, Reason: "CONFIG_MISMATCH", Cause: "CLOSED",
 		What:   "a stream exists at this path with a different closed status (Stream-Closed): it is closed",
 		Remedy: "use another path, or delete the stream first"})
