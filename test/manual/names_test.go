@@ -28,7 +28,7 @@ var (
 	joinedForm       = regexp.MustCompile("\" \\+\\s*\"")
 	reasonForm       = regexp.MustCompile("`([A-Z]+(?:_[A-Z]+)+)`")
 	programVariables = []string{"DS_URL", "DS_TOKEN", "DS_CONTEXT", "DS_PROFILE", "DS_SECTION__KEY"}
-	otherNames       = []string{"AWS_ROLE_ARN", "AWS_ENDPOINT_URL_STS", "http.request.method", "http.response.status_code",
+	otherNames       = []string{"AWS_PROFILE", "AWS_ROLE_ARN", "AWS_ENDPOINT_URL_STS", "http.request.method", "http.response.status_code",
 		"HTTP_PROXY", "NO_PROXY", "OTEL_SERVICE_NAME", "OTEL_RESOURCE_ATTRIBUTES", "OTEL_TRACES_SAMPLER", "ATOMIC_REQUESTS", // of libraries
 		"RUN_STARTED", "RUN_FINISHED", "RUN_ERROR", "TOOL_CALL_END", "TOOL_CALL_RESULT", // of AG-UI
 		"server.ts", "server.py", // of the examples
