@@ -1,6 +1,7 @@
 // The subscriptions of consumer groups: dead workers, lag, a hung call, a pause and lost data.
 import assert from "node:assert/strict"
-import { click, finish, inspect, mainstem, nodes, open, page, see, seeRow, send, texts } from "./browser.mjs"
+import { sleep } from "../expect.mjs"
+import { adminToken, click, enter, finish, inspect, mainstem, nodes, open, page, see, seeRow, send, texts } from "./browser.mjs"
 
 const subscribe = (id, pattern, options) => send("PUT", `__ds/subscriptions/${id}`, { type: "fetch", pattern, from: "start", ...options })
 const work = async (id, request) => (await fetch(`${nodes[0]}/v1/stream/__ds/subscriptions/${id}/fetch`,
@@ -38,8 +39,29 @@ await inspect("subscription without workers")
 const runbook = await page.getByRole("link", { name: "Runbook" }).getAttribute("href")
 assert.match(await (await fetch(nodes[0] + runbook)).text(), /MainstemNoWorkers/)
 
+// The doctor does not warn at once, because a deploy can stop all workers. Its page must not show a success either.
+await open("health", "needs the admin token")
+await enter("Admin token", adminToken)
+await see("Passed checks")
+while (!(await page.innerText("main")).includes('subscription "mailer" has had a backlog and no workers')) {
+  await sleep(1000)
+  await open("health", "Passed checks")
+}
+await see("notice subscription workers", "h2")
+assert.doesNotMatch((await texts("[aria-label='Passed checks'], .banner.ok")).join(), /subscription workers|All checks/)
+await inspect("health with a notice")
+
+// A pause and a resume do not hide the dead worker.
+await open("subscription/mailer", "No workers")
+await click("Pause mailer")
+await see("All its workers are absent", ".banner")
+await seeRow(/^pod pod\/1 Absent 0 /)
+await click("Resume mailer")
+await page.getByRole("button", { name: "Pause mailer" }).waitFor()
+assert.deepEqual(await texts(".facts .badge"), ["No workers"])
 await click("Pause mailer")
 await see("Paused for", ".banner")
+await open("subscriptions", "All its workers are absent")
 assert.doesNotMatch(await page.innerText("main"), /No worker has taken/)
 assert.deepEqual((await work("mailer")).streams, [])
 await open("home", /Subscription mailer Paused for/)
@@ -51,6 +73,26 @@ await click("Resume mailer")
 await page.getByRole("button", { name: "Pause mailer" }).waitFor()
 assert.equal((await work("mailer", { max_streams: 2 })).streams.length, 2)
 await mainstem("subscription", "delete", "mailer", "--force")
+
+// Timers are no backlog and no problem. They come after the pending streams, by their due time.
+await subscribe("remind", undefined, { patterns: ["trials/*", "carts/*"], exclude: ["carts/test"], lease_ttl_ms: 600_000 })
+const days = { "carts/a": 20.5, "trials/b": 3.5 }, patterns = "carts/*, trials/* except carts/test"
+for (const name of Object.keys(days)) await send("PUT", name, [1, 2, 3])
+const timers = (await work("remind", { max_streams: 2 })).streams
+await work("remind", { max_streams: 0,
+  acks: timers.map(({ stream, lease }) => ({ stream, lease, next_index: 0, error: "not yet", retry_after_ms: days[stream] * 86400_000 })) })
+await seeRow(`remind consumer · ${patterns} Active 1 worker – None 2 waiting timers`)
+await send("PUT", "trials/c", [1])
+await open("subscription/remind", "2 waiting timers")
+await see(patterns, ".facts")
+assert.deepEqual(await texts("[aria-label=Streams] tbody tr"),
+  ["trials/c01 messagePending", "trials/b03 messagesWaiting, due in 3 d", "carts/a03 messagesWaiting, due in 20 d"])
+assert.deepEqual(await texts(".banner:not(:empty)"), [])
+await inspect("subscription with timers")
+await open("stream/carts/a?details=Subscriptions", "3 messages received")
+await seeRow(/^remind Active \d/)
+await mainstem("subscription", "delete", "remind", "--force")
+await open("subscriptions", "No subscriptions")
 
 // A stream expires before any worker has seen it.
 await subscribe("audit", "visits/*")
@@ -64,12 +106,12 @@ await subscribe("resize", "photos/*", { lease_ttl_ms: 600_000 })
 await send("PUT", "photos/hung", [1])
 await send("PUT", "photos/bad", [1, 2, 3])
 const { stream, lease } = (await work("resize", { max_streams: 2 })).streams.find((batch) => batch.stream === "photos/bad")
-await work("resize", { max_streams: 0, acks: [{ stream, lease, next_index: 1, error: "not an image", retry_after_ms: 600_000 }] })
+await work("resize", { max_streams: 0, acks: [{ stream, lease, next_index: 1, error: "not an image" }] })
 for (let i = 0; i < 101; i++) await send("PUT", `photos/${i}`, Array(i + 1).fill(0))
 await page.clock.setSystemTime(Date.now() + 6 * 60_000)
 await open("subscription/resize", /A handler call has been running for \d+ min/)
 await seeRow(/^photos\/hung 0 1 message Running on pod\/1 /)
-await seeRow(/^photos\/bad 1 2 messages Retry .* 1 not an image$/)
+await seeRow(/^photos\/bad 1 2 messages (Retry|Waiting for a worker).* 1 not an image$/)
 assert.deepEqual((await texts("[aria-label=Streams] td a")).slice(0, 4), ["photos/bad", "photos/hung", "photos/100", "photos/99"])
 await see("And 3 more streams.")
 await inspect("subscription with stuck streams")

@@ -1,6 +1,6 @@
 // The state and the problems of a subscription, from an entry of the list or from its own description.
 import { getJSON, request, session } from "./api.js"
-import { badge, button, h, toast } from "./dom.js"
+import { badge, button, displayName, h, toast } from "./dom.js"
 import { bytes, count, relative, wholeDuration } from "./format.js"
 
 // The CLI and the alert MainstemStreamsStuck use the same value.
@@ -19,6 +19,12 @@ export const isGroup = (s) => s.type === "fetch" || s.type === "pull-wake" &&
   Boolean(s.wake_stream?.startsWith("_wakes/") || s.worker_count || s.workers)
 export const kindOf = (s) => isGroup(s) ? "consumer" : s.type
 
+export const patternsOf = ({ pattern, patterns = pattern ? [pattern] : [], exclude = [] }) =>
+  [patterns, exclude].filter((list) => list.length).map((list) => list.map(displayName).join(", ")).join(" except ")
+export const timersOf = (s) => s.waiting_streams && count(s.waiting_streams, "waiting timer")
+
+// A paused subscription has no unattended_since, because no worker could take its work.
+const areWorkersAbsent = (s) => s.absent_workers > 0 && s.absent_workers >= (s.worker_count ?? s.workers?.length)
 const hasSlowCall = (s) => Date.now() - s.running_since >= SLOW_CALL_MS
 const age = (time) => wholeDuration(Math.max(1, (Date.now() - time) / 1000))
 
@@ -31,6 +37,8 @@ export const subscriptionState = (s) => s.paused_at ? badge("Paused")
 // problemsOf returns what needs an operator's attention, most urgent first.
 export const problemsOf = (s) => [
   s.paused_at && { kind: "paused", text: `Paused for ${age(s.paused_at)}.`, fix: "Workers wait until you resume it." },
+  s.paused_at && areWorkersAbsent(s) && { kind: "absent", text: "All its workers are absent.",
+    fix: "Check that they are running before you resume it." },
   s.last_error && { kind: "delivery", text: `Delivery is failing: ${s.last_error}`, fix: "Mainstem keeps retrying." },
   s.unattended_since && { kind: "unattended", text: `No worker has taken work for ${age(s.unattended_since)}.`,
     fix: "Check that the workers are running." },

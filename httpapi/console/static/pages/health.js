@@ -4,14 +4,17 @@ import { count } from "../lib/format.js"
 import { since } from "./cluster.js"
 
 export default async function health() {
-  const { findings } = await getCluster("doctor")
+  // A notice has the level ok, so that a script does not fail on it. Its check has not passed, though.
+  const findings = (await getCluster("doctor")).findings.map((f) => f.level === "ok" && f.condition ? { ...f, level: "notice" } : f)
+  const notices = findings.filter((f) => f.level === "notice")
   const passed = findings.filter((f) => f.level === "ok")
   const problems = findings.filter((f) => f.level === "warning" || f.level === "critical")
   const unknown = [...Map.groupBy(findings.filter((f) => f.level === "unknown"), (f) => f.message)]
   return [
-    heading("Health", `The doctor found ${count(problems.length, "problem")}.`, button("Check again", () => go())),
+    heading("Health", ["The doctor found ", count(problems.length, "problem"),
+      notices.length > 0 && ` and ${count(notices.length, "notice")}`, "."], button("Check again", () => go())),
     passed.length === findings.length && h("p.banner.ok", h("strong", "All checks have passed.")),
-    [...Map.groupBy(problems, (f) => [f.level, f.check, f.risk, f.fix].join()).values()].map(finding),
+    [...Map.groupBy([...problems, ...notices], (f) => [f.level, f.check, f.risk, f.fix].join()).values()].map(finding),
     unknown.length > 0 && card("Incomplete checks", table("Incomplete checks", unknown, {
       Reason: ([reason]) => h("p", reason), Checks: ([, list]) => h("p.muted", list.map((f) => f.check).join(", ")),
     })),

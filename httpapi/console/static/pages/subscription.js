@@ -1,6 +1,6 @@
 import { badge, card, empty, facts, h, heading, refill, streamLink, table } from "../lib/dom.js"
 import { count, duration, number, relative } from "../lib/format.js"
-import { getSubscription, kindOf, pauseButton, problemsOf, subscriptionState } from "../lib/subscription.js"
+import { getSubscription, kindOf, patternsOf, pauseButton, problemsOf, subscriptionState, timersOf } from "../lib/subscription.js"
 
 const STREAMS_SHOWN = 100
 
@@ -23,19 +23,19 @@ const workerTable = ({ workers }) => workers ? table("Workers", workers, {
   "Last active": (w) => relative(w.active_at),
 }) : empty("No workers", "Workers appear here when they fetch messages.")
 
-// A pending stream whose lag is unknown comes between the lagging and the finished streams.
-const urgency = (s) => (s.lag ?? 0) + (s.pending ? 1 : 0)
+// A pending stream whose lag is unknown comes after the lagging streams. Timers follow, and then the finished streams.
+const urgency = (s) => s.retry_at ? 0.5 : (s.lag ?? 0) + (s.pending ? 1 : 0)
 
-// streamRows puts the stuck streams first, and orders the others by their lag.
+// streamRows puts the stuck streams first, and orders the others by their lag or their due time.
 function streamRows({ stuck = [], streams }) {
   const names = new Set(stuck.map((s) => s.stream))
   return [...stuck.map((s) => ({ ...s, path: s.stream, pending: true })),
-    ...streams.filter((s) => !names.has(s.path)).sort((a, b) => urgency(b) - urgency(a))]
+    ...streams.filter((s) => !names.has(s.path)).sort((a, b) => urgency(b) - urgency(a) || a.retry_at - b.retry_at)]
 }
 
 function streamState(s) {
   if (s.worker) return [h("p", "Running on ", s.worker), h("small", "began ", relative(s.running_since))]
-  if (s.retry_at) return ["Retry ", relative(s.retry_at)]
+  if (s.retry_at) return [s.attempts ? "Retry " : "Waiting, due ", relative(s.retry_at)]
   if (s.attempts) return "Waiting for a worker"
   if (s.pending) return "Pending"
   if (s.lag === undefined) return h("p", "At ", h("code", s.acked_offset)) // The stream has no indexes, or the node is older.
@@ -47,7 +47,7 @@ function streamTable(subscription) {
   if (!all.length) {
     return empty("No streams", "Matching streams appear here once they have data. Above 10,000 streams, only those with a backlog do.")
   }
-  const more = Math.max(all.length, subscription.pending_streams ?? 0) - rows.length
+  const more = Math.max(all.length, (subscription.pending_streams ?? 0) + (subscription.waiting_streams ?? 0)) - rows.length
   return [table("Streams", rows, {
     Stream: (s) => h("p", streamLink(s.path, undefined, s.attempts && { subscription: subscription.id })),
     Position: (s) => s.index?.toString(),
@@ -64,8 +64,8 @@ export default async function subscription({ place, poll }) {
     const s = await getSubscription(id), pending = s.pending_streams ?? s.streams.filter((l) => l.pending).length
     refill(actions, pauseButton(s, update))
     refill(content, h("div.stack", problemBanner(s)), card("Status", facts({
-      State: subscriptionState(s), Backlog: pending ? count(pending, "stream") : "None", Type: kindOf(s), Pattern: s.pattern,
-      Webhook: s.webhook?.url, Lease: duration(s.lease_ttl_ms / 1000),
+      State: subscriptionState(s), Backlog: pending ? count(pending, "stream") : "None", Timers: timersOf(s), Type: kindOf(s),
+      [s.patterns ? "Patterns" : "Pattern"]: patternsOf(s), Webhook: s.webhook?.url, Lease: duration(s.lease_ttl_ms / 1000),
     })), card("Streams", streamTable(s)), (s.workers || kindOf(s) === "consumer") && card("Workers", workerTable(s)))
   }
   await poll(update, 5000) // The response lists up to 10,000 cursors.

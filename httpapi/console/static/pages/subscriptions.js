@@ -1,7 +1,8 @@
 import { button, confirmByName, empty, go, h, heading, refill, table, toast } from "../lib/dom.js"
 import { count, duration, relative } from "../lib/format.js"
 import {
-  change, getSubscription, isGroup, kindOf, listSubscriptions, pauseButton, problemsOf, subscriptionLink, subscriptionState,
+  change, getSubscription, isGroup, kindOf, listSubscriptions, patternsOf, pauseButton, problemsOf, subscriptionLink,
+  subscriptionState, timersOf,
 } from "../lib/subscription.js"
 
 // Workers that fetch never claim the wake of a pull-wake subscription.
@@ -52,13 +53,14 @@ export default async function subscriptions({ place, poll }) {
     first ??= new Set(page.filter(needsAttention).map((s) => s.id))
     page.sort((a, b) => first.has(b.id) - first.has(a.id))
     refill(list, page.length ? [overview(page), table("Subscriptions", page, {
-      Subscription: (s) => [h("p", h("strong", subscriptionLink(s))), h("p", h("small", kindOf(s), s.pattern && ` · ${s.pattern}`,
+      Subscription: (s) => [h("p", h("strong", subscriptionLink(s))), h("p", h("small", kindOf(s), s.pattern && ` · ${patternsOf(s)}`,
         s.wake_on && ` · on ${s.wake_on.join(" and ")}`,
         s.min_interval_ms && ` · at most every ${duration(s.min_interval_ms / 1000)}`))],
       State: (s) => [subscriptionState(s), workers(s)],
       Problems: (s) => problemsOf(s).length ? problems(s) : undefined,
-      Backlog: (s) => s.pending_streams
+      Backlog: (s) => [s.pending_streams
         ? [h("div", count(s.pending_streams, "stream")), h("small", "began ", relative(s.pending_since))] : "None",
+      timersOf(s) && h("div", h("small", timersOf(s)))],
       Actions: (s) => h("div.row", awaitsWake(s) && button("Wake", () => wake(s), "plain", s.id), pauseButton(s, update),
         button("Delete", () => remove(s), "danger", s.id)),
     })] : empty("No subscriptions", "A subscription appears here when its first worker starts, or when you create a webhook."),
