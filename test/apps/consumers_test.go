@@ -126,7 +126,8 @@ func (s scene) patternLists() {
 
 	s.worker("wide", consumerSettings{Pattern: s.name + "/*/1"}, nil)
 	text := s.await(s.T, 2, "end", "")[1].Text
-	if !strings.Contains(text, " except "+s.name+"/a/test on append, not as ") || !strings.Contains(text, "`mainstem subscription set-patterns ") {
+	hasList := strings.Contains(text, " except "+s.name+"/a/test on append, not as ")
+	if !hasList || !strings.Contains(text, "`mainstem subscription set-patterns ") {
 		s.Errorf("got the error %q", text)
 	}
 	old.LeaseSeconds = 60 // The node refuses this request, so the client compares the lists.
