@@ -17,5 +17,6 @@ async function insert(events) {
   )
 }
 
-const options = { shared: true, batchSize: 1000, streamsPerCall: 250, signal: stop.signal }
+const sizes = { batchSize: 1000, streamsPerCall: 250 }
+const options = { shared: true, ...sizes, signal: stop.signal }
 await mainstem.consumeBatches("ledger", "deposits/**", insert, options)
