@@ -32,6 +32,8 @@ export function escapeName(name: string): string {
 
 /** Returns one text for all spellings of a name. */
 export function canonicalName(name: string): string {
+  // Most names have only one spelling.
+  if (typeof name === "string" && /^[\w/-]+$/.test(name)) return name
   return escapeName(name).split("/").map(unescape).map(encodeURIComponent).join("/")
 }
 

@@ -92,6 +92,8 @@ export class Sharing {
   // Ends with a request for a direct ticket.
   #asking: Promise<unknown> | undefined
   #calls = 0
+  // The last flush had several parts. Their callers can come back together, and the first one must wait for the others.
+  #hadCompany = false
   #activeLanes = 0
   #countedAt = 0
   #parts: Part[] = []
@@ -137,7 +139,7 @@ export class Sharing {
     return post.keepsToken || this.#direct === null ? this.#storeInLane(post, alone) : this.#storeDirectly(post, alone)
   }
 
-  // The calls of one turn of the event loop share a request. A call without company goes alone at once.
+  // The calls of one turn of the event loop share a request. A call that expects no company goes alone at once.
   async #storeDirectly(post: Post, alone: Alone): Promise<Stored> {
     const isCrowded = this.#calls++ >= callsAloneMax
     try {
@@ -149,7 +151,7 @@ export class Sharing {
         this.#asking ??= within(times.beatMs, asked).then(() => (this.#asking = undefined))
         return storedOf(await asked)
       }
-      const shares = this.#calls > 1 && now >= this.#pausedUntil
+      const shares = (this.#calls > 1 || this.#hadCompany) && now >= this.#pausedUntil
       const result = shares ? await this.#add(post, direct.ticket, true) : undefined
       if (result?.problem?.reason?.startsWith("TICKET_")) direct.renewAt = 0
       return storedPartOf(result) ?? storedOf(await alone(post.headers))
@@ -236,6 +238,7 @@ export class Sharing {
     this.#length = 0
     this.#timer = undefined
     this.#isHurried = false
+    this.#hadCompany = parts.length > 1
     this.#sentAt = performance.now()
     if (parts.length === 1) parts[0]!.resolve(undefined)
     else void this.#send(parts)

@@ -324,9 +324,10 @@ class Mainstem:
         kind, escaped_id = _type_of(content_type, headers), "" if id is None else escape_id(id)
         values = listed(messages)
         # With only a header, other values remain a JSON array, as programs for application/ld+json expect.
-        is_raw = all(isinstance(value, str | bytes | bytearray | memoryview) for value in values)
-        if not ((is_raw and "+json" not in kind.lower()) or content_type or is_json(kind)):
-            values = [array_of([encode(value) for value in values])]
+        if not (content_type or is_json(kind)):
+            is_raw = all(isinstance(value, str | bytes | bytearray | memoryview) for value in values)
+            if not is_raw or "+json" in kind.lower():
+                values = [array_of([encode(value) for value in values])]
         texts = [text for message in values if (text := encode_as(message, kind))]
         if not texts:
             return None

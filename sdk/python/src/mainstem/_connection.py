@@ -469,14 +469,16 @@ def closed_client() -> UnavailableError:
 
 
 def checked_headers(headers: Mapping[str, str] | None) -> dict[str, str]:
-    if not isinstance(headers, Mapping | None):
+    if headers is None:
+        return {}
+    if not isinstance(headers, Mapping):
         raise InvalidRequestError(f"headers has the type {type(headers).__name__}. Pass a dict.")
-    for name, value in (headers or {}).items():
+    for name, value in headers.items():
         is_name = isinstance(name, str) and re.fullmatch(r"[\w-]+", name, re.ASCII)
         if not (is_name and isinstance(value, str) and value.isprintable()):
             raise InvalidRequestError(f"The header {name!r} is invalid. Pass a name and a str with one line.")
     # The names of this package have this form, so no header is sent twice.
-    return {name.title().replace("-Ttl", "-TTL"): value for name, value in (headers or {}).items()}
+    return {name.title().replace("-Ttl", "-TTL"): value for name, value in headers.items()}
 
 
 def is_temporary(status: int) -> bool:

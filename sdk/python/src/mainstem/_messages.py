@@ -66,7 +66,7 @@ def is_one(value: object) -> bool:
 
 
 def listed(messages: Iterable[object]) -> list[object]:
-    if is_one(messages) or not isinstance(messages, Iterable):
+    if type(messages) is not list and (is_one(messages) or not isinstance(messages, Iterable)):
         raise InvalidRequestError("messages is one message. Pass a list, or use append.")
     return list(messages)
 

@@ -8,6 +8,7 @@ from uuid import UUID
 
 from .errors import InvalidRequestError
 
+_PLAIN = re.compile(r"[\w/-]+", re.ASCII)
 _DOTS = re.compile(r"(^|/)(\.|%2e){1,2}(/|\Z)", re.IGNORECASE)
 _UNSAFE = re.compile(r"%(?![\da-fA-F]{2})|[^\w\-.~:@!$&'()*+,;=/%]+", re.ASCII)
 
@@ -43,6 +44,8 @@ def escape_name(name: str) -> str:
     """Returns a name as the path of a URL. Escapes remain, so the names of a listing do not change."""
     if not isinstance(name, str):
         raise InvalidRequestError(f"The name has the type {type(name).__name__}. Pass a str.")
+    if _PLAIN.fullmatch(name):
+        return name
     # A URL would resolve these segments, and address another stream.
     if not name or _DOTS.search(name):
         raise InvalidRequestError('The name is empty or has the segment "." or "..". Use another.')
@@ -51,7 +54,9 @@ def escape_name(name: str) -> str:
 
 def key_of(name: str) -> tuple[bytes, ...]:
     """Returns a value that is equal for all spellings of one name."""
-    return tuple(unquote_to_bytes(segment) for segment in escape_name(name).split("/"))
+    escaped = escape_name(name)
+    segments = escaped.encode().split(b"/")
+    return tuple(map(unquote_to_bytes, segments) if "%" in escaped else segments)
 
 
 def _segment(value: object) -> str:

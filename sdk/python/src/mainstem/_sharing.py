@@ -114,11 +114,13 @@ class Direct(_Requests):
         self._ticket: str | None = None
         self._renew_at = 0.0
         self._calls = 0
+        # The callers of the last request can come back together, and the first one must wait for the others.
+        self._had_company = False
         # Ends with a request for a direct ticket.
         self._asking: asyncio.Event | None = None
 
     async def append(self, request: Request) -> Response:
-        """Sends an append without headers of its caller. A call without company goes alone at once."""
+        """Sends an append without headers of its caller. A call that expects no company goes alone at once."""
         headers = request.headers
         fits = headers["Content-Type"] == JSON_TYPE and len(request.body) <= _PART_BYTES_MAX
         # An impatient caller must not depend on the requests of others.
@@ -130,7 +132,7 @@ class Direct(_Requests):
                 await self._asking.wait()
             if time.monotonic() >= self._renew_at:
                 return await self._ask(request)
-            if self._ticket and self._calls > 1 and not self.connection.is_closed:
+            if self._ticket and (self._calls > 1 or self._had_company) and not self.connection.is_closed:
                 stream = request.path.removeprefix(self.connection.cluster.base_path)
                 fields = _fields_of(stream, self._ticket, headers, request.body)
                 if response := await self.store(fields, len(request.body) + len(stream)):
@@ -157,7 +159,9 @@ class Direct(_Requests):
                 self._asking = None
 
     async def _send(self, parts: list[_Part]) -> None:
-        if len(waiting := self._seal(parts)) > 1:
+        waiting = self._seal(parts)
+        self._had_company = len(waiting) > 1
+        if self._had_company:
             await self._exchange(waiting, keeps_token=False)
             # The ticket can be invalid at this node. The appends that now go alone get a new one.
             if not any(result.done() for _, result in waiting):
