@@ -20,7 +20,7 @@ export CGO_ENABLED := 0
 export GOFLAGS := $(filter-out $(BUILD_FLAGS),$(shell $(GO) env GOFLAGS 2>/dev/null)) $(BUILD_FLAGS)
 
 .PHONY: help help-all build dev cluster chat docs check test test-all test-ci release-check test-tools promises newest chaos soak mutants fuzz
-.PHONY: image release bench bench-limits bench-compare bench-tier bench-turns bench-runs bench-deploys bench-long bench-python rename-module clean
+.PHONY: image release bench bench-limits bench-compare bench-tier bench-appends bench-turns bench-runs bench-deploys bench-long bench-python rename-module clean
 
 EVERYDAY := build dev cluster chat test check docs test-tools test-ci release-check clean help-all
 describe = awk -F':.*\#\# ' '/^$(1):.*\#\# /{printf "  make %-20s %s\n", $$1, $$2}' Makefile
@@ -318,7 +318,7 @@ bench: build ## install other servers, measure, and write docs/benchmarks.md (ab
 	test/bench/setup.sh
 	@$(call benchmark,-e2e -run '^TestBenchmarks$$/($(ROWS))/($(SERVERS))' -sections '$(SECTIONS)')
 	@test -n "$(ROWS)$(SECTIONS)" || { node=$$(sdk/js/setup.sh node) && ROUNDS= "$$node" sdk/js/test/first-token.bench.ts; }
-	@test -n "$(ROWS)$(SECTIONS)" || $(MAKE) --no-print-directory bench-turns bench-runs bench-deploys bench-long FLAGS=$(if $(FLAGS),--print)
+	@test -n "$(ROWS)$(SECTIONS)" || $(MAKE) --no-print-directory bench-appends bench-turns bench-runs bench-deploys bench-long FLAGS=$(if $(FLAGS),--print)
 	@test -n "$(ROWS)$(SECTIONS)$(FLAGS)" || $(MAKE) --no-print-directory bench-limits
 
 # The tests that call harness.Speed.
@@ -328,6 +328,10 @@ LIMITS := FailoverTime RollingRestart ShutdownLeader InstallSnapshot OtherClient
 bench-limits: build npm-packages ## check the limits of speed for failovers, returns, stops, attacks, erases, the tier, a small node, batch handlers and the console (about 70 minutes, on a quiet machine)
 	$(GO) test -count=1 -timeout 90m -v -p 1 ./test ./test/attack ./test/s3 ./test/apps ./test/bench -e2e -speed \
 	  -run "^Test($$(echo $(LIMITS) | tr ' ' '|'))$$" $(FLAGS)
+
+bench-appends: build ## compare the CPU time of append in both packages with the clients of NATS, and write this section of docs/benchmarks.md (four minutes)
+	test/bench/setup.sh clients
+	@node=$$(sdk/js/setup.sh node) && ROUNDS=$(ROUNDS) "$$node" sdk/js/test/appends.bench.ts $(FLAGS)
 
 bench-turns: build ## compare a turn of a chat with Postgres, Redis and resumable-stream, and write this section of docs/benchmarks.md (six minutes); FLAGS=--print only prints it
 	test/bench/setup.sh recipe

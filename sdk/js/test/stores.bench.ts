@@ -34,11 +34,25 @@ process.on("exit", () => {
 })
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1))
 
-export async function startNode(): Promise<Store> {
+export async function startNode(env?: Record<string, string>): Promise<Store> {
   const address = `127.0.0.1:${await freePort()}`
-  const { pid } = start(program, ["dev", `--addr=${address}`, "--data-dir=node"])
+  const { pid } = start(program, ["dev", `--addr=${address}`, "--data-dir=node"], { env })
   await until("the node", async () => (await fetch(`http://${address}/readyz`).catch(() => undefined))?.ok)
   return { pid: pid!, env: { DS_URL: `http://${address}` } }
+}
+
+export async function startNodeWithKey(): Promise<Store> {
+  const key = crypto.randomUUID().replaceAll("-", "")
+  const { pid, env } = await startNode({ DS_AUTH__API_KEY: key })
+  return { pid, env: { ...env, DS_TOKEN: key } }
+}
+
+export async function startNats(): Promise<Store> {
+  const [port, monitor] = [await freePort(), await freePort()]
+  const flags = ["--jetstream", "--store_dir=nats", "--addr=127.0.0.1", `--port=${port}`, `--http_port=${monitor}`]
+  const { pid } = start(join(program, "../bench/nats-server"), flags)
+  await until("NATS", async () => (await fetch(`http://127.0.0.1:${monitor}/healthz`).catch(() => undefined))?.ok)
+  return { pid: pid!, env: { NATS_URL: `nats://127.0.0.1:${port}` } }
 }
 
 export async function startRedis(): Promise<Store> {
