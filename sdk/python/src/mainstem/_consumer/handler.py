@@ -36,7 +36,7 @@ class MessageInfo:
 
     @property
     def appended_at(self) -> datetime:
-        """When the cluster stored the message, in UTC. It is `None` if a node of version 0.7.0 has delivered it.
+        """When the cluster stored the message, in UTC. It is `None` if a node that awaits its upgrade has delivered it.
         Comparisons and `asdict` omit it, and a unit test can assign it.
         """
         value: Any = getattr(self, "_appended_at", None)
