@@ -39,7 +39,6 @@ async def subscribe(
         "wake_on": [wake_on],
         "lease_ttl_ms": round(lease_seconds * 1000),
         "from": start,
-        "require_subscribe": True,
     }
     name = consumer.name
     path = subscription_path(connection, name)
