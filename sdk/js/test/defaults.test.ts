@@ -49,6 +49,16 @@ describe("the defaults of chats", { concurrency: true, timeout }, () => {
     }),
   )
 
+  it("refuse a file URL in chats.start, and take it from addMessages", async () => {
+    const [id, { chats, idle }] = [unique(), openServer()]
+    const parts = [{ type: "file", mediaType: "image/png", url: "s3://bucket/a.png" } as const]
+    const messages = [{ id: "q", role: "user" as const, parts }]
+    await assert.rejects(chats.start({ id, messages }, answer("a")), /list the URL in fileUrls/)
+    await idle()
+    await chats.addMessages(id, messages)
+    assert.deepEqual((await chats.history(id)).messages, messages)
+  })
+
   for (const [name, one] of Object.entries<{ type: string; hex: string; model?: string | null; refused?: string }>(
     cases.attachments,
   )) {
