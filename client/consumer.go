@@ -67,8 +67,8 @@ type ConsumeOptions struct {
 	// its messages stay in order. Without it, one process works while the others stand by.
 	Shared bool
 	// StreamsPerCall is the most streams in one call of a batch handler, each in order. Raise it if each stream has only
-	// a few messages. Concurrency then counts calls. A call's streams share its context and its RetryAfterError. After any
-	// other error, each gets a call of its own. The default is 1.
+	// a few messages. Concurrency then counts calls. A call's streams share its context. After any error, also a
+	// RetryAfterError, each gets a call of its own. The default is 1.
 	StreamsPerCall int
 	// Timeout limits one handler call. A call that exceeds it counts as a failed attempt, and its context ends. The
 	// default is no limit.

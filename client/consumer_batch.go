@@ -54,10 +54,10 @@ func (w *worker) runBatch(ctx context.Context, b *batch) {
 			continue
 		}
 		choseDelay := errors.As(err, new(*RetryAfterError))
-		if len(joined) > 0 && !choseDelay {
+		if len(joined) > 0 { // A chosen delay can also be meant for only one of the streams.
 			w.suspects.narrow(b.KeyPrefix, index, count, count)
 			w.split(b)
-			if ctx.Err() == nil {
+			if !choseDelay && ctx.Err() == nil {
 				w.report(fmt.Errorf("messages of %s and %d other streams: %w", b.Stream, len(joined), err), nil)
 			}
 			continue

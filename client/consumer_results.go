@@ -65,9 +65,7 @@ func (w *worker) fail(b *batch, err error, info *MessageInfo) {
 	w.mu.Lock()
 	counts := !b.isCancelled
 	if counts {
-		for _, member := range b.members() {
-			member.failure = f
-		}
+		b.failure = f
 	}
 	w.mu.Unlock()
 	if counts && f.delay == 0 {

@@ -64,12 +64,16 @@ func (s scene) joinedCallNarrowsDown() {
 	s.equal("the errors of other streams", len(s.of("error", "/0"))+len(s.of("error", "/2")), 0)
 }
 
+// The timer of one stream must not hold up the others of its call.
 func (s scene) joinedCallIsDelayed() {
 	ends := s.appendPairs(3)
-	settings := consumerSettings{Concurrency: 1, BatchSize: 8, StreamsPerCall: 4, RetrySeconds: 1}
-	s.start(settings, func(e consumerEvent) bool { return e.Attempt == 1 })
-	s.equal("the messages", s.awaitPairs(ends), []int{0, 1, 10, 11, 20, 21})
-	s.equal("the attempts", attemptsOf(s.of("call", "")), []int{1, 2, 2, 2})
+	settings := consumerSettings{Concurrency: 1, BatchSize: 8, StreamsPerCall: 4, RetrySeconds: 86400}
+	s.start(settings, func(e consumerEvent) bool { return slices.Contains(e.Messages, 10) })
+	s.awaitAcknowledged("0", ends[0])
+	s.awaitAcknowledged("2", ends[2])
+	s.equal("the size of the first call", len(s.of("call", "")[0].Messages), 6)
+	s.equal("the messages", s.successfulMessages(), []int{0, 1, 20, 21})
+	s.equal("the errors", len(s.of("error", "")), 0)
 }
 
 func (s scene) joinedCallTimesOut() {

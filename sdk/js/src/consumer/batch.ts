@@ -245,7 +245,8 @@ export class LeasedBatch {
       await result
       return true
     } catch (error) {
-      if (this.isCancelled || error instanceof RetryAfterError) throw error
+      // A chosen delay can be meant for only one of the streams.
+      if (this.isCancelled || (error instanceof RetryAfterError && !this.#joined.length)) throw error
       report(this.#consumer, error)
       if (this.#joined.length) nextSize = messages.length
       suspects?.narrow(this.grant.key_prefix, this.next, messages.length, nextSize)
@@ -271,8 +272,7 @@ export class LeasedBatch {
   }
 
   #fail(error: unknown): void {
-    const failure = failureOf(error)
-    for (const batch of [this, ...this.#joined]) batch.#failure = failure
+    this.#failure = failureOf(error)
     if (this.#call && !(error instanceof RetryAfterError)) {
       this.#consumer.suspects?.narrow(this.grant.key_prefix, this.next, 1, 1)
     }

@@ -80,8 +80,8 @@ export interface BatchOptions extends ConsumeOptions {
   batchSize?: number
   /**
    * The maximum number of streams per call. Raise it if each stream has only a few messages. `concurrency` then
-   * counts calls. A call's streams share its timeout, its cancellation and its `RetryAfterError`. After any other
-   * error, each gets a call of its own.
+   * counts calls. A call's streams share its timeout and its cancellation. After any error, also a
+   * `RetryAfterError`, each gets a call of its own.
    *
    * @defaultValue `1`.
    */

@@ -848,8 +848,8 @@ class Mainstem:
             exclude: As in [`Mainstem.consume`](#mainstemconsume).
             batch_size: The maximum number of messages per call.
             streams_per_call: The maximum number of streams per call, each in order. Raise it if each stream has only a
-                few messages. `concurrency` then counts calls. A call's streams share its timeout, its cancellation and
-                its `RetryAfterError`. After any other error, each gets a call of its own.
+                few messages. `concurrency` then counts calls. A call's streams share its timeout and its cancellation.
+                After any error, also a `RetryAfterError`, each gets a call of its own.
             start: As in [`Mainstem.consume`](#mainstemconsume).
             wake_on: As in [`Mainstem.consume`](#mainstemconsume).
             concurrency: As in [`Mainstem.consume`](#mainstemconsume).

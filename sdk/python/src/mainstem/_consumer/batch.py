@@ -242,7 +242,8 @@ class LeasedBatch:
                     next_size = 1  # Each halving would cost another timeout, and leave another hung call.
                     raise self._timeout_error()
         except (Exception, asyncio.CancelledError) as error:
-            if self.is_cancelled or not self._task or isinstance(error, RetryAfterError):
+            # A chosen delay can be meant for only one of the streams.
+            if self.is_cancelled or not self._task or (isinstance(error, RetryAfterError) and not self._joined):
                 raise
             consumer.report(error)
             consumer.suspects.narrow(self._prefix, self.next, count, count if self._joined else next_size)
@@ -277,9 +278,7 @@ class LeasedBatch:
         return MainstemError(f"The handler timed out after {seconds} s. Speed it up, or raise timeout_seconds.")
 
     def _fail(self, error: BaseException) -> None:
-        consumer, failure = self._owner.consumer, failure_of(error)
-        for batch in (self, *self._joined):
-            batch._failure = failure
+        consumer, self._failure = self._owner.consumer, failure_of(error)
         if self._call and consumer.batch_handler and not isinstance(error, RetryAfterError):
             consumer.suspects.narrow(self._prefix, self.next, 1, 1)
         consumer.report(error, self._call)
