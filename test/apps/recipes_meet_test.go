@@ -190,7 +190,9 @@ func TestNotificationsSurviveEraseTrimRestoreAndRebuild(t *testing.T) {
 	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	node, backups := harness.StartCluster(t, 1).Leader(), t.TempDir()
-	send := func(id string) program { return startScript(t, node.URL(), "examples/notifications/send.mjs ada "+id+" text") }
+	send := func(id string) program {
+		return startScript(t, node.URL(), "examples/notifications/send.mjs ada "+id+" text")
+	}
 	sendAll := func(ids ...string) {
 		for _, id := range ids {
 			outputAfterSuccess(t, send(id))
@@ -223,7 +225,9 @@ func TestJobLogsSurviveEraseTrimAndRestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	env := []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "DS_URL=" + node.URL()}
-	runJob := func(id, text string) { outputAfterSuccess(t, startProgram(t, env, "examples/job-logs/run-job.sh", id, "echo", text)) }
+	runJob := func(id, text string) {
+		outputAfterSuccess(t, startProgram(t, env, "examples/job-logs/run-job.sh", id, "echo", text))
+	}
 	expect := func(id, text string) {
 		t.Helper()
 		if got, want := commandAt(t, node, "stream tail --offset -1 -q jobs/"+id), text+"\n\n[exit status 0]\n"; got != want {
