@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
@@ -292,6 +294,21 @@ func (options AppendOptions) header() http.Header {
 // Delete deletes a stream. If it does not exist, the error is an *Error with status 404.
 func (c *Client) Delete(ctx context.Context, name string) error {
 	_, err := c.change(ctx, name, request{method: http.MethodDelete, idempotent: true})
+	return err
+}
+
+// DeleteByKey deletes the stream of the message with this MessageInfo.Key. If that stream is gone, the call succeeds,
+// and leaves a new stream of the same name alone.
+func (c *Client) DeleteByKey(ctx context.Context, key string) error {
+	message, ok := stream.ParseMessageKey(key)
+	if !ok {
+		return fmt.Errorf("%w: %q is not the key of a message", ErrInvalid, key)
+	}
+	condition := http.Header{"Stream-Incarnation": {strconv.FormatUint(message.Incarnation, 10)}}
+	_, err := c.change(ctx, string(message.Stream), request{method: http.MethodDelete, header: condition, idempotent: true})
+	if errors.Is(err, ErrNotFound) || responseIn(err).Reason == "STREAM_REPLACED" {
+		return nil
+	}
 	return err
 }
 

@@ -14,8 +14,6 @@ import (
 // its note until all members have had this round.
 
 const (
-	// lateRoundsFeatureLevel is the level of the first version that begins such a round by itself.
-	lateRoundsFeatureLevel = 10
 	// A client can keep writing through a node that does not reject it. After lateBurst rounds, one starts in each lateSpacing.
 	lateBurst   = 3
 	lateSpacing = time.Minute
@@ -30,7 +28,7 @@ func (r *reclaimer) scheduleLateRound() {
 
 // assumeLateWrites makes the node repeat the last purge if a version that notes no late writes can have used its data.
 func (s *Storage) assumeLateWrites() error {
-	if s.Engine.Globals().Level >= lateRoundsFeatureLevel {
+	if s.Engine.Globals().Level >= stream.LateRoundsFeatureLevel {
 		return nil
 	}
 	return s.Engine.Reclaimer().RepeatPurge()
@@ -47,7 +45,7 @@ func (n local) CleanIndex() uint64 {
 
 // cleanIndexOf returns the index up to which a member has no late write on its disk.
 func cleanIndexOf(m cluster.Member, purges []stream.PurgeState) uint64 {
-	// A member lacks notes for data below lateRoundsFeatureLevel. It then repeats the last purge.
+	// A member lacks notes for data below stream.LateRoundsFeatureLevel. It then repeats the last purge.
 	if m.Purged == 0 && len(purges) > 0 {
 		return m.Purged
 	}

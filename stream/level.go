@@ -64,6 +64,8 @@ const (
 	CloseCauseFeatureLevel = 10
 	// PackedCreateFeatureLevel added the packed fields of a Create.
 	PackedCreateFeatureLevel = 10
+	// LateRoundsFeatureLevel lets a node repeat a purge by itself after a late write.
+	LateRoundsFeatureLevel = 10
 	// QueueFeatureLevel added the queue of the pending streams of a subscription, and more commands for its cursors.
 	QueueFeatureLevel = 11
 	// FetchFeatureLevel added consumer groups: leases for single streams, and cursors that count messages.

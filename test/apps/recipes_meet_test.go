@@ -28,10 +28,13 @@ type workerRecipe struct {
 }
 
 var workerRecipes = map[string]workerRecipe{
-	"confirm":  {guide: "subscriptions.md", file: "confirm.mjs", subscription: "confirm", folder: "orders/", message: `{"to":%q}`},
-	"audit":    {guide: "subscriptions.md", file: "audit.py", interpreter: python, subscription: "audit", folder: "orders/", message: `%q`},
-	"resize":   {guide: "subscriptions.md", file: "resize.mjs", subscription: "resize", folder: "photos/", message: `%q`},
-	"drain":    {guide: "retention.md", file: "drain.mjs", subscription: "drain", folder: "inbox/", message: `%q`, trimsItself: true},
+	"confirm": {guide: "subscriptions.md", file: "confirm.mjs", subscription: "confirm", folder: "orders/", message: `{"to":%q}`},
+	"audit":   {guide: "subscriptions.md", file: "audit.py", interpreter: python, subscription: "audit", folder: "orders/", message: `%q`},
+	"resize":  {guide: "subscriptions.md", file: "resize.mjs", subscription: "resize", folder: "photos/", message: `%q`},
+	"drain":   {guide: "retention.md", file: "drain.mjs", subscription: "drain", folder: "inbox/", message: `%q`, trimsItself: true},
+	"timer": {guide: "timers.md", file: "remind.mjs", subscription: "remind", folder: "reminders/", message: `{"to":%q,"seconds":1}`,
+		trimsItself: true},
+	"mail":     {guide: "consumer-recipes.md", file: "mail.mjs", subscription: "mail", folder: "mails/", message: `{"to":%q}`},
 	"envelope": {guide: "envelopes.md", file: "ship.mjs", subscription: "ship", folder: "orders/", message: `{"type":%q,"data_base64":""}`},
 	"webhook": {guide: "webhooks.md", file: "receiver.mjs", subscription: "mailer", folder: "orders/", message: `%q`,
 		create: "--webhook http://ADDR/hook"},
@@ -39,7 +42,10 @@ var workerRecipes = map[string]workerRecipe{
 		message: `{"to":%q}`, create: "--from start"},
 }
 
-var marker = regexp.MustCompile(`\bm\d+\b`)
+var (
+	marker      = regexp.MustCompile(`\bm\d+\b`)
+	refusedMail = regexp.MustCompile(`(?m)^429 .*`)
+)
 
 func TestWorkerRecipesSurviveEraseTrimRestoreAndRebuild(t *testing.T) {
 	harness.ReleaseTier(t)
@@ -62,7 +68,8 @@ func TestWorkerRecipesSurviveEraseTrimRestoreAndRebuild(t *testing.T) {
 				want = append(want, markers...)
 				worker.waitOutput(t, want[len(want)-1])
 				awaitIdle(t, node, recipe.subscription)
-				if got := marker.FindAllString(fileText(t, worker.logPath), -1); !slices.Equal(got, want) {
+				log := refusedMail.ReplaceAllString(fileText(t, worker.logPath), "")
+				if got := marker.FindAllString(log, -1); !slices.Equal(got, want) {
 					t.Fatalf("got the messages %v, want %v", got, want)
 				}
 			}
@@ -126,6 +133,32 @@ func awaitIdle(t *testing.T, n *harness.Node, subscription string) {
 		}
 		return nil
 	})
+}
+
+func TestFoldRecipeSurvivesEraseTrimRestoreAndRebuild(t *testing.T) {
+	harness.ReleaseTier(t)
+	harness.Parallel(t, harness.Waiting)
+	node, backups := harness.StartCluster(t, 1).Leader(), t.TempDir()
+	workerRecipe{guide: "consumer-recipes.md", file: "totals.mjs"}.start(t, node)
+	click := func(n, want int) {
+		t.Helper()
+		commandAt(t, node, "stream append --create --content-type json clicks/home", fmt.Sprintf(`{"n":%d}`, n))
+		awaitIdle(t, node, "totals")
+		if got := commandAt(t, node, "stream read -q -n 1 totals/home"); !strings.Contains(got, fmt.Sprintf(`"total":%d,`, want)) {
+			t.Fatalf("got %s, want the total %d", got, want)
+		}
+	}
+	click(1, 1)
+	click(2, 3)
+	commandAt(t, node, "stream trim clicks/home index:1")
+	commandAt(t, node, "backup create", backups)
+	click(4, 7)
+	restoreInPlace(t, node, backups)
+	click(8, 11)
+	commandAt(t, node, "subscription rewind --all totals")
+	click(16, 27)
+	commandAt(t, node, "stream delete --prefix clicks/ --erase --yes")
+	click(32, 59)
 }
 
 func TestEnvelopeRecipeStoresNoBaggage(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"mainstem/client"
 	"mainstem/embed"
 	"mainstem/httpapi"
+	"mainstem/stream"
 )
 
 // proxy stands between a client and a real node.
@@ -405,4 +406,24 @@ func TestCloseEndsWritersReadersAndLaterCalls(t *testing.T) {
 	}
 	_, err = c.NewWriter(t.Context(), "late", client.WriterOptions{})
 	wantError(t, err, client.ErrClientClosed)
+}
+
+func TestDeleteByKeySparesARecreatedStream(t *testing.T) {
+	c, _ := connect(t, httpapi.Config{}, nil)
+	ctx := t.Context()
+	create(t, c, "a:b", "[1]")
+	info, err := c.Head(ctx, "a:b")
+	must(t, err)
+	offset, err := stream.ParseOffset(info.Next)
+	must(t, err)
+	key := fmt.Sprintf("a:b:%d:0", offset.Incarnation)
+	wantMessages(t, c.Read(ctx, "a:b", client.AtKey(key)), 1)
+	must(t, c.DeleteByKey(ctx, key))
+	must(t, c.DeleteByKey(ctx, key))
+	create(t, c, "a:b", "[2]")
+	must(t, c.DeleteByKey(ctx, key))
+	wantMessages(t, c.Read(ctx, "a:b", client.Start), 2)
+	if err := c.DeleteByKey(ctx, "a:b"); !errors.Is(err, client.ErrInvalid) {
+		t.Errorf("got %v, want ErrInvalid for a name", err)
+	}
 }

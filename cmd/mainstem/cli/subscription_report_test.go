@@ -16,7 +16,7 @@ func troubledSubscription() (d subscriptionDetails) {
 	at := time.Now().Add(-9 * time.Second).UnixMilli()
 	d.subscriptionHealth = subscriptionHealth{Status: "active", Pending: 4999, UnattendedSince: at, LostAt: at, LostBytes: 20}
 	for i := range uint64(5000) {
-		d.Streams = append(d.Streams, linkedStream{fmt.Sprint("orders/", i), "glob", "OFFSET", new(uint64(7)), &i, i > 0})
+		d.Streams = append(d.Streams, linkedStream{fmt.Sprint("orders/", i), "glob", "OFFSET", new(uint64(7)), &i, i > 0, 0})
 	}
 	for i := range 100 {
 		d.Workers = append(d.Workers, subscriptionWorker{Worker: fmt.Sprint("pod/", i), Absent: true, ActiveAt: at})

@@ -237,10 +237,17 @@ export class Mainstem extends Reader {
     await this.connection.stream(name, { method: "PATCH", headers }).catch(ignore(NotFoundError))
   }
 
-  /** Deletes one stream. A missing stream is not an error. */
-  async delete(name: string): Promise<void> {
+  /**
+   * Deletes one stream. A missing stream is not an error. With the `key` of one of its messages, the call leaves a
+   * stream alone that was deleted and recreated since.
+   */
+  async delete(name: string, { key }: { key?: string } = {}): Promise<void> {
     const path = this.connection.basePath + escapeName(name)
-    await this.connection.request(path, { method: "DELETE" }).catch(ignore(NotFoundError))
+    const headers = checkedHeaders(key === undefined ? {} : { "Stream-Incarnation": key.split(":").at(-2) ?? key })
+    await this.connection.request(path, { method: "DELETE", headers }).catch((error: unknown) => {
+      const isReplaced = error instanceof ConflictError && error.reason === "STREAM_REPLACED"
+      if (!isReplaced && !(error instanceof NotFoundError)) throw error
+    })
   }
 
   /**

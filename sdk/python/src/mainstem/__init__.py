@@ -8,10 +8,10 @@ from ._chats.run.model_call import ModelRun
 from ._chats.store.files import StoredFile
 from ._client import Deletion, Mainstem
 from ._consumer.handler import MessageInfo
+from ._consumer.webhooks import Wake, WakeStream
 from ._names import path
 from ._reader import Batch, Folder, Page, Position, StreamEntry, StreamInfo
 from ._tokens import Scope, create_token
-from ._webhooks import Wake, WakeStream
 from ._writer import Writer
 from .errors import (
     AuthenticationError,

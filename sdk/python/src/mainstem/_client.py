@@ -16,6 +16,7 @@ from ._consumer.consume import Webhook, consume
 from ._consumer.handler import BatchHandler, Consumer, Handler, OnError
 from ._consumer.stopping import until
 from ._consumer.subscription import selection_of
+from ._consumer.webhooks import Wake, WebhookVerifier
 from ._credentials import Token
 from ._labels import LabelFilter, Labels, label_headers
 from ._messages import JSON_TYPE, array_of, checkpoint_headers, encode, encode_as, escape_id, is_json, listed
@@ -23,7 +24,6 @@ from ._names import escape_name, key_of
 from ._producer import Creation, Producer
 from ._reader import Batch, Folder, Page, Position, StreamEntry, StreamInfo
 from ._sharing import Direct, Sharing
-from ._webhooks import Wake, WebhookVerifier
 from ._writer import Lease, Writer, WriterContext
 from .errors import ClosedError, ConflictError, InvalidRequestError, NotFoundError
 
@@ -654,10 +654,20 @@ class Mainstem:
         with suppress(NotFoundError):
             await self._connection.stream(Request("PATCH", self._connection.path_of(name), headers))
 
-    async def delete(self, name: str) -> None:
-        """Deletes a stream. A missing stream is not an error."""
-        with suppress(NotFoundError):
-            response = await self._connection.request(Request("DELETE", self._connection.path_of(name)))
+    async def delete(self, name: str, *, key: str | None = None) -> None:
+        """Deletes a stream. A missing stream is not an error.
+
+        Args:
+            key: The key of one of its messages. The call then leaves a stream alone that was deleted and recreated.
+        """
+        headers = {} if key is None else {"Stream-Incarnation": key.rpartition(":")[0].rpartition(":")[2] or key}
+        request = Request("DELETE", self._connection.path_of(name), checked_headers(headers))
+        try:
+            response = await self._connection.request(request)
+        except (NotFoundError, ConflictError) as error:
+            if isinstance(error, ConflictError) and error.reason != "STREAM_REPLACED":
+                raise
+        else:
             if response.status != 204:
                 raise response.foreign()
 

@@ -221,10 +221,11 @@ async def test_a_trim_keeps_later_messages_and_a_recreated_stream(client: Mainst
     assert await remaining() == [1, 2, 3]
     await client.trim(stream, through=keys[2])
     assert await remaining() == [2, 3]
-    await client.delete(stream)
+    await client.delete(stream, key=keys[3])
     await client.trim(stream, through=keys[3])
     await fill()
     await client.trim(stream, through=keys[3])
+    await client.delete(stream, key=keys[3])
     assert await remaining() == [0, 1, 2, 3]
     with pytest.raises(InvalidRequestError, match="either"):
         await client.trim(stream)

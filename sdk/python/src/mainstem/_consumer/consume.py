@@ -5,13 +5,13 @@ from typing import Any
 
 from .. import _times
 from .._connection import Connection
-from .._webhooks import WebhookVerifier
 from ..errors import InvalidRequestError, UnavailableError, WebhookError
 from .handler import Consumer
 from .policy import consume_policy, webhook_policy
 from .slots import Slots
 from .stopping import to_its_end
 from .subscription import subscribe
+from .webhooks import WebhookVerifier
 from .worker import Worker
 
 

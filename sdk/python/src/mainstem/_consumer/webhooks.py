@@ -11,9 +11,9 @@ from dataclasses import dataclass, fields
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
-from . import _times
-from ._connection import Connection, Request
-from .errors import InvalidRequestError, WebhookError
+from .. import _times
+from .._connection import Connection, Request
+from ..errors import InvalidRequestError, WebhookError
 
 _SIGNATURE = re.compile(r"t=(\d{1,12}),kid=([^,]+),ed25519=([\w-]{86})", re.ASCII)
 
