@@ -237,11 +237,15 @@ export class Mainstem extends Reader {
     await this.connection.stream(name, { method: "PATCH", headers }).catch(ignore(NotFoundError))
   }
 
-  /**
-   * Deletes one stream. A missing stream is not an error. With the `key` of one of its messages, the call leaves a
-   * stream alone that was deleted and recreated since.
-   */
-  async delete(name: string, { key }: { key?: string } = {}): Promise<void> {
+  /** Deletes one stream. A missing stream is not an error. */
+  async delete(
+    name: string,
+    options: {
+      /** The key of one of its messages. The call then leaves a stream alone that was deleted and recreated. */
+      key?: string
+    } = {},
+  ): Promise<void> {
+    const { key } = options
     const path = this.connection.basePath + escapeName(name)
     const headers = checkedHeaders(key === undefined ? {} : { "Stream-Incarnation": key.split(":").at(-2) ?? key })
     await this.connection.request(path, { method: "DELETE", headers }).catch((error: unknown) => {
