@@ -221,7 +221,7 @@ ifeq ($(SERVERS),all)
 endif
 
 test-attack: build ##   attacks by clients with few rights, each for a short time
-	@$(call shared,test/attack)
+	@$(call shared,test/attack,$(OMIT_CI))
 
 # In a new mount namespace, the disks of the tests disappear even if the run is killed.
 OWN_MOUNTS = -exec '$(call unshare,--mount)'
@@ -324,7 +324,7 @@ bench: build ## install other servers, measure, and write docs/benchmarks.md (ab
 # The tests that call harness.Speed.
 LIMITS := FailoverTime RollingRestart ShutdownLeader InstallSnapshot OtherClientsWorkDuringAttacks LongHistory \
   ConsoleUnderLoad ReadersGetTheWillOfAKilledWriter ErasesBesideASteadyLoad ANodeWith256MiBCarries300Answers \
-  AMemberReturnsFromTheLogAfterTenMinutes BatchesDrainABacklogTenTimesAsFast
+  AMemberReturnsFromTheLogAfterTenMinutes BatchesDrainABacklogTenTimesAsFast BatchesAcrossStreamsAreFourTimesAsFast
 bench-limits: build npm-packages ## check the limits of speed for failovers, returns, stops, attacks, erases, the tier, a small node, batch handlers and the console (about 70 minutes, on a quiet machine)
 	$(GO) test -count=1 -timeout 90m -v -p 1 ./test ./test/attack ./test/s3 ./test/apps ./test/bench -e2e -speed \
 	  -run "^Test($$(echo $(LIMITS) | tr ' ' '|'))$$" $(FLAGS)

@@ -64,10 +64,15 @@ func newLargeState(t *testing.T, seed uint64) *largeState {
 			t.Fatalf("a step of the numbering did %+v", got)
 		}
 	}
-	if err := w.engine.Flush(); err != nil { // removes old values, which would count as work
-		t.Fatal(err)
-	}
+	w.dropOldValues()
 	return w
+}
+
+// dropOldValues keeps overwritten keys from counting as the work of later commands.
+func (w *largeState) dropOldValues() {
+	if err := w.engine.Flush(); err != nil {
+		w.t.Fatal(err)
+	}
 }
 
 func (w *largeState) count(more storage.Work) {

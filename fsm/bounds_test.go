@@ -197,7 +197,10 @@ func subscriptionBounds() map[string]bound {
 		"subs.SetPaused": one(func(*largeState) any { return subs.SetPaused{ID: "u1", IsPaused: true} }),
 		"subs.SetLease":  one(func(*largeState) any { return subs.SetLease{ID: "u1", TTL: time.Minute} }),
 		"subs.SetPatterns": one(func(w *largeState) any {
-			return subs.SetPatterns{ID: "u2", Patterns: subs.Patterns{Include: []string{string(w.newName())}}}
+			w.serial++
+			id := subs.ID(fmt.Sprint("new", w.serial))
+			w.subscribe(id, subs.Config{Kind: subs.Webhook, Pattern: "none/*"})
+			return subs.SetPatterns{ID: id, Patterns: subs.Patterns{Include: []string{"other/*"}}}
 		}),
 		"subs.SetWebhook": one(func(w *largeState) any { return subs.SetWebhook{ID: "hook", URL: "https://h/" + string(w.newName())} }),
 		"subs.Release": one(func(w *largeState) any {
@@ -302,6 +305,7 @@ func checkBounds(t *testing.T, w *largeState) {
 		if t.Failed() {
 			return
 		}
+		w.dropOldValues()
 	}
 	for _, kind := range kinds {
 		if !hadEffect[kind] {

@@ -32,9 +32,9 @@ func wantReserved(t *testing.T, n *node, name stream.Name, limit int) stream.Chu
 }
 
 func TestReadsOfRecordsReserveTheirMemory(t *testing.T) {
-	n := newNode(t)
-	long(n, "s", 30)
 	for _, limit := range []int{1, 20_000, keptLimit, 1 << 20} {
+		n := newNode(t) // A read from the chunk cache needs no memory.
+		long(n, "s", 30)
 		wantReserved(t, n, "s", limit)
 	}
 }

@@ -31,7 +31,7 @@ release() {
   lane 3 test-race
   wait
   lane 0 test-python test-python-versions
-  for suite in e2e apps promises s3 chaos; do lane 3 test-$suite; done
+  for suite in e2e apps promises s3 attack chaos; do lane 3 test-$suite; done
   lane 0 test-go check-js
   lane 19 test-sim test-source check-go
 }

@@ -94,7 +94,7 @@ func (d *description) Pair(key, value []byte) error {
 	case prefixSubscription:
 		s := must(subs.DecodeSubscription(value))
 		// The recorded state has no later options, so they must have their defaults.
-		config := strings.Replace(fmt.Sprint(s.Config), " 0 0s}", "}", 1)
+		config := strings.Replace(fmt.Sprint(s.Config), " 0 0s [] []}", "}", 1)
 		fmt.Fprintln(d, s.ID, s.Number, config, s.Hash, s.BaseURL, s.Generation, s.WakeID, s.Phase, s.Holder, s.LeaseUntil,
 			s.Retries, s.NextAttempt, s.Pending, s.PendingSince, s.Trigger, s.Linking, s.LinkedUpTo, s.Deleted)
 	default:

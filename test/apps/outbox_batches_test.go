@@ -14,6 +14,7 @@ import (
 type backlog struct{ streams, rows int }
 
 func TestBatchesDrainABacklogTenTimesAsFast(t *testing.T) {
+	harness.ReleaseTier(t)
 	size := backlog{4, 2000}
 	if harness.Speed() {
 		size.rows = 25000
@@ -22,11 +23,11 @@ func TestBatchesDrainABacklogTenTimesAsFast(t *testing.T) {
 }
 
 func TestBatchesAcrossStreamsAreFourTimesAsFast(t *testing.T) {
+	harness.ReleaseTier(t)
 	compareLedgerWith(t, "test/apps/outbox-single-streams.mjs", backlog{10_000, 4}, 4)
 }
 
 func compareLedgerWith(t *testing.T, baseline string, size backlog, speedup float64) {
-	harness.ReleaseTier(t)
 	app := startOutboxApp(t)
 	app.fillStreams(size, nil)
 	app.query("ALTER TABLE ledger ADD at timestamptz DEFAULT clock_timestamp()")

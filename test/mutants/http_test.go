@@ -38,7 +38,7 @@ var httpMutants = []mutant{
 	{
 		name:   "wrong offset in SSE events",
 		breaks: "a live reader that reconnects misses data",
-		edits: []edit{{"httpapi/live/sse_encoding.go", "b = chunk.Next.AppendTo(b)", "b = chunk.Tail.AppendTo(b)"}},
+		edits:  []edit{{"httpapi/live/sse_encoding.go", "b = chunk.Next.AppendTo(b)", "b = chunk.Tail.AppendTo(b)"}},
 		caught: []catcher{inUnit("httpapi", "TestSSECatchesUpInChunksAndGoesLive")},
 	},
 	{

@@ -241,7 +241,10 @@ export class Mainstem extends Reader {
   async delete(
     name: string,
     options: {
-      /** The key of one of its messages. The call then leaves a stream alone that was deleted and recreated. */
+      /**
+       * The key of one of its messages. The call then leaves a stream alone that was deleted and recreated.
+       * @defaultValue none.
+       */
       key?: string
     } = {},
   ): Promise<void> {

@@ -1,6 +1,6 @@
 """The runs of the folder that have no server, and the order in which this process takes them.
 
-Only a listing costs time for each run. Nodes up to 0.3.0 also send the events of held streams.
+Only a listing costs time for each run.
 """
 
 import asyncio

@@ -86,7 +86,7 @@ class LeaseFolder:
         return bool(streams) and all(stream.closed for stream in streams)
 
     def changes(self) -> AsyncGenerator[list[tuple[bytes, Any]], None]:
-        """Follows the streams that are closed or paused. Nodes up to 0.3.0 ignore the filter."""
+        """Follows the streams that are closed or paused."""
         path = list_path(self.prefix, shallow=True) + "&closed_or_label=paused"
         return folder_changes(self._mainstem._connection, path)
 
