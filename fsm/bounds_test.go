@@ -199,7 +199,7 @@ func subscriptionBounds() map[string]bound {
 		"subs.SetPatterns": one(func(w *largeState) any {
 			w.serial++
 			id := subs.ID(fmt.Sprint("new", w.serial))
-			w.subscribe(id, subs.Config{Kind: subs.Webhook, Pattern: "none/*"})
+			w.subscribe(id, subs.Config{Kind: subs.PullWake, Pattern: "none/*", WakeStream: "wakes"})
 			return subs.SetPatterns{ID: id, Patterns: subs.Patterns{Include: []string{"other/*"}}}
 		}),
 		"subs.SetWebhook": one(func(w *largeState) any { return subs.SetWebhook{ID: "hook", URL: "https://h/" + string(w.newName())} }),
