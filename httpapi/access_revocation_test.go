@@ -97,7 +97,8 @@ func TestLiveReadsEndWhenTheirKeyIsRevoked(t *testing.T) {
 						wantOneEnd(t, s, mode, map[bool]string{true: "credential_expired", false: "credential_revoked"}[change == "expires"])
 					}
 					if c.ends && !strings.Contains(change, "expires") && reader == "long-poll" {
-						a.want(t, 401, "WWW-Authenticate", `Bearer realm="mainstem"`)
+						a.want(t, 204)
+						do(s, "GET", base+"s", "", "Authorization", key).want(t, map[bool]int{true: 401, false: 403}[change == "removed"])
 					}
 				})
 			})

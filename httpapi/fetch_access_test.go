@@ -1,8 +1,10 @@
 package httpapi_test
 
 import (
+	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"mainstem/httpapi"
 	"mainstem/httpapi/forwarded"
@@ -136,5 +138,23 @@ func TestFetchErrorsAreShownOnlyToReaders(t *testing.T) {
 		g.equal(g.through(httpapi.Config{}).stuck("error"), "[no address]")
 		g.equal(g.withKey("subscribe", "*").stuck("error"), "[<nil>]")
 		g.equal(g.through(httpapi.Config{}, "Via", "proxy").stuck("error"), "[<nil>]")
+	})
+}
+
+func TestAnEditOfItsKeyDoesNotFailAWaitingWorker(t *testing.T) {
+	withGroup(t, fetchGroup, func(g *testGroup) {
+		key, entry := newKey(g.T, "worker", "subscribe", "read")
+		authenticator, write := keyFile(g.T, entry)
+		ctx, stop := context.WithCancel(g.Context())
+		defer stop()
+		go authenticator.Run(ctx)
+		worker := g.through(httpapi.Config{Authenticator: authenticator}, "Authorization", key)
+		defer run(worker.s.(*httpapi.Server))()
+		waiting := worker.await("w")
+		write(strings.Replace(entry, `"read"`, `"read", "delete"`, 1))
+		time.Sleep(3 * time.Second)
+		worker.ended(waiting).has()
+		g.write("a", "0")
+		worker.fetch("w").has("a 0-1 [0]")
 	})
 }

@@ -1,7 +1,6 @@
 package live
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -48,11 +47,11 @@ func (a *awaiter) step(_ context.Context, now time.Time) (until time.Time, err e
 	return a.closeAt, nil
 }
 
-// refusalOf returns the error for a request whose wait has ended without a response.
+// refusalOf returns the error for a request whose wait has ended without a response. It is nil if the client can simply ask again.
 func refusalOf(c *request.Context, ended error) error {
 	switch ended {
 	case credentialRevoked, gateClosed:
-		return cmp.Or(c.PassGate(), error(problem.Revoked))
+		return c.PassGate() // A key that was only edited is still valid, so the next request decides.
 	case noLeader:
 		return problem.NoLeader
 	case damaged:

@@ -308,8 +308,6 @@ var (
 	_ = access.add(Kind{Status: 401, Reason: "BAD_CREDENTIALS", What: "the credential is invalid", Remedy: "request a new one"})
 	_ = access.add(Kind{Status: 401, Reason: "CREDENTIALS_EXPIRED", What: "the credential has expired", Remedy: "request a new one"})
 
-	Revoked = access.add(Kind{Status: 401, Reason: "CREDENTIALS_REVOKED",
-		What: "the credential was revoked during the request", Remedy: "request a new one"})
 	LacksScope = access.add(Kind{Status: 403, Reason: "NOT_ALLOWED", Cause: "SCOPE",
 		What: "the credential lacks the scope for this request", Remedy: "use a credential with the scope that the detail names"})
 	LacksPattern = access.add(Kind{Status: 403, Reason: "NOT_ALLOWED", Cause: "PATTERN",

@@ -27,7 +27,6 @@ type subscriptionError struct {
 
 var (
 	valProblem = []string{problem.ContentType}
-	valBearer  = []string{`Bearer realm="mainstem"`}
 )
 
 // ErrIncarnationGone replaces the rejection NotFound for a client that has named an incarnation.
@@ -57,9 +56,6 @@ func (c *Context) writeError(err error) {
 	}
 	refusal := c.refusalOf(err)
 	refusal.SetRetryAfter(h)
-	if refusal.Kind.Code() == problem.Revoked.Code() {
-		h[header.WWWAuthenticate] = valBearer
-	}
 	if refusal.Kind.Reason == problem.Connections.Reason {
 		h[header.Connection] = header.Close
 	}
