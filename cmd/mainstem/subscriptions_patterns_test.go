@@ -64,6 +64,7 @@ func TestReadShowsIndexesAndTimesOfAPattern(t *testing.T) {
 	expect("stream read a/1 -l -n 1 --json", `^{"stream":"a/1","index":1,"time":"`+at+`","message":{"b":1}}$`)
 	expect("stream read --pattern=a/*", `^a/1 0 .* a/2 0 `+at+` 2 .* a/2 2999 `+at+` 2 omitted 1 stream without JSON read 2 streams$`)
 	expect("stream read --pattern=a/1 --pattern=*/*/x -n 1 --quiet", `^a/1 1 \S+ \S+ a/3/x 0 \S+ 9$`)
+	expect("stream read --pattern=b/* --quiet", "no stream matches")
 	expect("stream read --pattern=a/", `use "a/\*"`)
 	expect("stream read a/1 --pattern=a/*", "either NAME or --pattern")
 	expect("stream read a/text --long", "only JSON streams")

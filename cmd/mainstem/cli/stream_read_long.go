@@ -139,6 +139,9 @@ func (r *streamRead) runPattern(ctx context.Context, c *client.Client, _ []strin
 	if omitted > 0 {
 		r.note("omitted %s without JSON", withUnit(omitted, "stream"))
 	}
+	if count+omitted == 0 {
+		return errors.New("no stream matches --pattern among those that you may read; check the pattern and the key")
+	}
 	r.note("read %s", withUnit(count, "stream"))
 	return nil
 }
