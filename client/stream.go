@@ -297,6 +297,14 @@ func (c *Client) Delete(ctx context.Context, name string) error {
 	return err
 }
 
+// DeleteIfMatch deletes a stream only if it still ends at this offset, so that no unseen append is lost. Otherwise, the
+// error is an *Error with status 412. Other servers than Mainstem may ignore the condition.
+func (c *Client) DeleteIfMatch(ctx context.Context, name, tail string) error {
+	condition := http.Header{"If-Match": {strconv.Quote(tail)}}
+	_, err := c.change(ctx, name, request{method: http.MethodDelete, header: condition, idempotent: true})
+	return err
+}
+
 // DeleteByKey deletes the stream of the message with this MessageInfo.Key. If that stream is gone, the call succeeds,
 // and leaves a new stream of the same name alone.
 func (c *Client) DeleteByKey(ctx context.Context, key string) error {

@@ -49,8 +49,41 @@ func TestARepeatedCopyAddsWhatIsMissing(t *testing.T) {
 
 			works(t, to, "", "", "subscription", "create", "mailer", "--pattern=orders", "--url", to)
 			works(t, to, "", "skipped orders", command...) // Nothing is delivered again.
-			wantFailure(t, to, "", append(command, "--on-replay=skip"), "orders already has all data")
+			skipping := slices.Concat(command, []string{"--on-replay=skip"})
+			works(t, to, "", "", "subscription", "rewind", "mailer", "orders", "--url", to)
+			wantFailure(t, to, "", skipping, "run `mainstem subscription skip --offset now mailer orders`")
+			works(t, to, "", "", "subscription", "skip", "--offset", "now", "mailer", "orders", "--url", to)
+			streamRequest(t, "DELETE", to+"/long", "")
+			works(t, to, "", "skipped orders", skipping...)
+			wantStreamData(t, to, "long", long)
 		})
+	}
+}
+
+func TestAFailedCopyKeepsTheAppendOfAnotherClient(t *testing.T) {
+	_, from := dev(t)
+	streamRequest(t, "PUT", from+"/s", "copy")
+	for name, command := range copyCommands(t, from) {
+		for _, refuses := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, refuses), func(t *testing.T) {
+				_, to := dev(t)
+				var other sync.Once
+				via := intercepted(t, to, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+					if r.Method == http.MethodPost {
+						other.Do(func() { streamRequest(t, "POST", to+"/s", "live", "Content-Type", "application/octet-stream") })
+					}
+					if r.Method == http.MethodPost && refuses {
+						w.WriteHeader(http.StatusForbidden)
+						return
+					}
+					server.ServeHTTP(w, r)
+				})
+				if _, notes, code := tool(t, via, "", slices.Concat(command, []string{"--url", via})...); code == 0 {
+					t.Errorf("got exit 0 and %s", notes)
+				}
+				wantStreamData(t, to, "s", "live")
+			})
+		}
 	}
 }
 

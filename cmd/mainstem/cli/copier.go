@@ -78,6 +78,9 @@ func (c *copier) check(ctx context.Context, each originals) error {
 	if err == nil && needsComparison.Load() {
 		err = c.compare(ctx, each)
 	}
+	if err == nil {
+		err = c.guard.checkComplete(ctx, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return c.found[name] != complete }))
+	}
 	if err != nil {
 		return err
 	}
@@ -101,7 +104,7 @@ func (c *copier) compare(ctx context.Context, each originals) error {
 				return err
 			}
 			c.setPresence(s.Name, complete)
-			return c.guard.checkComplete(ctx, s.Name)
+			return nil
 		})
 	}))
 }

@@ -155,18 +155,50 @@ func replayError(streams string, ids []string) error {
 		"stop their workers and use --on-replay skip, or accept this with --on-replay deliver", streams, strings.Join(ids, ", "))}
 }
 
-// checkComplete refuses to guess about the cursors of a stream that already has all data. It can be a copy whose command was
-// killed before it moved them, or an original with messages that still need to be handled.
-func (g *replayGuard) checkComplete(ctx context.Context, name string) error {
+// checkComplete refuses to guess about cursors that are behind in streams that already have all data. Such a stream can be a
+// copy whose command was killed before it moved them, or an original with messages that still need to be handled.
+func (g *replayGuard) checkComplete(ctx context.Context, names []string) error {
 	if g.policy != replaySkip {
 		return nil
 	}
-	ids, err := g.covering(ctx, name)
-	if err != nil || len(ids) == 0 {
-		return err
+	covered := map[string]map[string]bool{} // the streams of each subscription
+	for _, name := range names {
+		ids, err := g.covering(ctx, name)
+		if err != nil {
+			return err
+		}
+		if g.refuses(ids) {
+			return replayError(name, ids)
+		}
+		for _, id := range ids {
+			if covered[id] == nil {
+				covered[id] = map[string]bool{}
+			}
+			covered[id][name] = true
+		}
 	}
-	return &client.Error{Status: http.StatusConflict, Detail: name + " already has all data, but its subscriptions may not have " +
-		"skipped it; --on-conflict replace copies it again and moves their cursors, and --on-conflict skip leaves them"}
+	var commands []string
+	for _, id := range slices.Sorted(maps.Keys(covered)) {
+		var d subscriptionDetails
+		body, err := g.request(ctx, http.MethodGet, g.api.path(id)+"?view=lag", nil)
+		if err == nil {
+			err = json.Unmarshal(body, &d)
+		}
+		if err != nil {
+			return unknownReplay(err)
+		}
+		for _, link := range d.Streams {
+			if covered[id][link.Path] && (link.Pending || link.RetryAt != 0) {
+				commands = append(commands, shell.Command("mainstem subscription skip --offset now", id, link.Path))
+			}
+		}
+	}
+	if len(commands) == 0 {
+		return nil
+	}
+	return &client.Error{Status: http.StatusConflict, Detail: "some streams already have all data, but also unhandled messages; " +
+		"if they are originals, let the workers finish them, and if they are copies of a killed command, run `" +
+		strings.Join(commands[:min(len(commands), concurrentCopies)], "; ") + "`; then repeat this command"}
 }
 
 // BeforeCopy names each subscription of a stream once, or refuses the stream.

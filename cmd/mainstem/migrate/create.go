@@ -3,6 +3,7 @@ package migrate
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/http"
@@ -17,7 +18,7 @@ const (
 	// whole, so it would remove a part of an append that the copy has split.
 	retainedBatchBytes = 32 << 20
 
-	producerID     = "mainstem-import"
+	producerPrefix = "mainstem-import-"
 	reasonBlocked  = "PATH_SOFT_DELETED"
 	cleanupTimeout = 10 * time.Second
 )
@@ -52,7 +53,7 @@ func CheckDeleted(ctx context.Context, target *client.Client, name string) error
 }
 
 // Create creates the stream with all messages, and returns its tail. After an error, it deletes the
-// incomplete stream, which would look like a complete one.
+// incomplete stream, which would look like a complete one, unless another client has appended to it.
 func (s Stream) Create(ctx context.Context, target *client.Client) (tail string, err error) {
 	s.Options.IgnoreRules = true // A copy must not lose data that its original keeps.
 	info, created, err := target.Create(ctx, s.Name, s.Options)
@@ -63,11 +64,12 @@ func (s Stream) Create(ctx context.Context, target *client.Client) (tail string,
 	if !created && !isEmpty(ctx, target, s.Name) {
 		return "", cmp.Or(err, existsError(s.Name, ""))
 	}
+	tail = client.Start
 	if err == nil {
 		tail, err = s.fill(ctx, target, info.Next)
 	}
 	if err != nil {
-		return "", errors.Join(err, removeIncomplete(ctx, target, s.Name))
+		return "", errors.Join(err, removeIncomplete(ctx, target, s.Name, tail))
 	}
 	return tail, nil
 }
@@ -79,11 +81,11 @@ func (s Stream) Probe(ctx context.Context, target *client.Client, longest []byte
 		s.Options.Data, _ = t.cutBatch(t.appendMessage(nil, longest), 0)
 	}
 	// The server checks the request before it finds the existing stream, and ignores the data then.
-	_, created, err := target.Create(ctx, s.Name, s.Options)
+	info, created, err := target.Create(ctx, s.Name, s.Options)
 	switch {
 	case created:
 		return errors.Join(errors.New("another client has deleted the stream; repeat the command"),
-			removeIncomplete(ctx, target, s.Name))
+			removeIncomplete(ctx, target, s.Name, info.Next))
 	case err != nil && !hasStatus(err, http.StatusConflict):
 		return err
 	}
@@ -116,11 +118,15 @@ func explainBlocked(name string, err error) error {
 }
 
 // fill appends the messages. It uses a producer, so that the client can repeat an append, and names the tail, so that a late
-// request of a killed process cannot follow the appends of Complete.
+// request of a killed process cannot follow the appends of Complete. It returns the end of its own data, also after an error.
 func (s Stream) fill(ctx context.Context, target *client.Client, tail string) (string, error) {
-	producer := client.Producer{ID: producerID}
+	producer := client.Producer{ID: producerPrefix + rand.Text()} // The appends of another import are no duplicates.
 	b := newBatcher(s.Options.ContentType, uint64(s.Options.RetentionBytes), func(body []byte) error {
-		next, err := target.Append(ctx, s.Name, body,
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		// An interrupted append would leave the tail unknown. The retry timeout of the client limits the wait.
+		next, err := target.Append(context.WithoutCancel(ctx), s.Name, body,
 			client.AppendOptions{ContentType: s.Options.ContentType, Producer: &producer, IfMatch: tail})
 		if err == nil {
 			tail = next
@@ -130,7 +136,10 @@ func (s Stream) fill(ctx context.Context, target *client.Client, tail string) (s
 	})
 	end, err := s.eachPart(b, b.appendAll)
 	if err == nil && end.Closed {
-		err = end.close(ctx, target, s.Name, "", s.Losses)
+		err = end.close(ctx, target, s.Name, tail, s.Losses)
+	}
+	if hasStatus(err, http.StatusPreconditionFailed) {
+		err = errMoved
 	}
 	return tail, err
 }
@@ -162,14 +171,18 @@ func isEmpty(ctx context.Context, target *client.Client, name string) bool {
 	return false
 }
 
-// removeIncomplete deletes a stream, also after ctx has ended.
-func removeIncomplete(ctx context.Context, target *client.Client, name string) error {
+// removeIncomplete deletes a stream that has no data after tail, also after ctx has ended.
+func removeIncomplete(ctx context.Context, target *client.Client, name, tail string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	if err := target.Delete(ctx, name); err != nil && !hasStatus(err, http.StatusNotFound) {
+	switch err := target.DeleteIfMatch(ctx, name, tail); {
+	case err == nil || hasStatus(err, http.StatusNotFound):
+		return nil
+	case hasStatus(err, http.StatusPreconditionFailed):
+		return fmt.Errorf("%s may be incomplete, but stays, because it has further data", name)
+	default:
 		return fmt.Errorf("%s is incomplete and could not be deleted: %w", name, err)
 	}
-	return nil
 }
 
 // batcher splits content into appends that the target accepts.

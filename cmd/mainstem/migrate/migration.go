@@ -335,7 +335,7 @@ func (m *migration) copy(ctx context.Context, e *entry, info client.Info) error 
 			m.report(fmt.Errorf("%s: deleted a different stream on the target to replace it", info.Name))
 		}
 	case e.unfinished && !isInterruption(ctx, err):
-		if deleteErr := removeIncomplete(ctx, m.Target, info.Name); deleteErr != nil {
+		if deleteErr := removeIncomplete(ctx, m.Target, info.Name, cmp.Or(c.targetOffset, client.Start)); deleteErr != nil {
 			return fmt.Errorf("%w; %s", err, deleteErr.Error()) // Only err decides the result of the stream.
 		}
 		e.unfinished = false
