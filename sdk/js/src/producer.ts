@@ -270,6 +270,10 @@ export class Producer {
     if (append.ids || hasOwnProducer(append)) return
     if (!error) return void this.#seq++
     // A delayed try of the refused append can still be stored. The next one with its number would be a duplicate.
+    this.#beginEpoch()
+  }
+
+  #beginEpoch(): void {
     this.#epoch = this.#options.nextEpoch()
     this.#seq = 0
   }
@@ -299,6 +303,10 @@ export class Producer {
       )
     const post = append.ids ? () => store().then(checkConfirmed) : store
     return post().catch(async (error: unknown) => {
+      if (append.create && !create && wasDeleted(append, error)) {
+        this.#beginEpoch()
+        return this.#post(append)
+      }
       if (!create || !(error instanceof NotFoundError)) throw error
       await create.put()
       return post()
@@ -326,6 +334,12 @@ function fitsIds({ ids, headers }: Append, id: string | undefined): boolean {
 
 function hasOwnProducer({ headers }: Append): boolean {
   return Object.keys(headers).some((name) => /^Producer-(Id|Epoch|Seq)$/.test(name))
+}
+
+// A stream that another client has created again does not know the producer.
+function wasDeleted(append: Append, error: unknown): boolean {
+  const isGap = error instanceof MainstemError && error.reason === "PRODUCER_GAP" && !hasOwnProducer(append)
+  return isGap || error instanceof NotFoundError
 }
 
 /** Reports whether the server has refused a condition that the caller has set, or the headers of its own producer. */

@@ -56,6 +56,22 @@ describe("a burst of calls", { timeout }, () => {
     await direct.create(name, { ttlSeconds: 600 })
   })
 
+  for (const isRecreated of [false, true]) {
+    it(`continues after its stream was ${isRecreated ? "replaced" : "deleted"}`, async () => {
+      const name = unique()
+      let posts = 0
+      const { mainstem } = recording(async (url, init) => {
+        if (init?.method === "POST" && ++posts === 2) {
+          await direct.delete(name)
+          if (isRecreated) await direct.create(name)
+        }
+        return fetch(url, init)
+      })
+      await Promise.all([1, 2, 3].map((message) => mainstem.append(name, message, { create: true })))
+      assert.deepEqual(await stored(name), [2, 3])
+    })
+  }
+
   it("is stored once and in order if batches are lost, or arrive late", async () => {
     setTimes({ beatMs: 1, ticketMs: timeout })
     const late: (() => Promise<unknown>)[] = []

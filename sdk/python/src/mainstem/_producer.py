@@ -330,8 +330,14 @@ class Producer:
             return response or await self._lane.send_alone(request, is_busy=is_busy)
         try:
             return await self._store(append, request)
-        except NotFoundError:
-            if not create:
+        except MainstemError as error:
+            is_missing = isinstance(error, NotFoundError)
+            # A stream that another client has created again does not know the producer.
+            is_new = error.reason == "PRODUCER_GAP" and not append.has_own_producer
+            if append.create and self.seq and self._epochs and (is_missing or is_new):
+                self._begin_epoch()
+                return await self._post(append, is_busy=is_busy)
+            if not (create and is_missing):
                 raise
         await create.put()
         return await self._store(append, request)

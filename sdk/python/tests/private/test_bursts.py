@@ -64,6 +64,27 @@ async def test_a_put_creates_the_stream_if_the_node_ignores_the_header(connect: 
     await connect().create(f"ruled/{name}", ttl_seconds=600)
 
 
+@pytest.mark.parametrize("is_recreated", [False, True])
+async def test_a_burst_continues_after_its_stream_was_deleted(
+    connect: Connect, monkeypatch: pytest.MonkeyPatch, name: str, is_recreated: bool
+) -> None:
+    client, other, send, later = connect(), connect(), Connection.send, []
+
+    async def interfere(self: Connection, request: Request) -> Response:
+        if request.method == "POST" and not later:
+            later.append(asyncio.create_task(client.append(name, 2, create=True)))
+        if request.headers.get("Producer-Seq") == "1":
+            await other.delete(name)
+            if is_recreated:
+                await other.create(name)
+        return await send(self, request)
+
+    monkeypatch.setattr(Connection, "send", interfere)
+    await client.append(name, 1, create=True)
+    await later[0]
+    assert await collect(client.messages(name, live=False)) == [2]
+
+
 async def test_batches_are_stored_once_and_in_order_through_a_kill(
     connect: Connect, fragile_cluster: Cluster, wire: Wire, name: str
 ) -> None:
