@@ -112,7 +112,7 @@ class LoopThread:
         self._lock = _thread.RLock()
         self._loop: asyncio.AbstractEventLoop | None = None
         self._is_stopped = False
-        # The functions of `defer` that the loop has not called, and whether its timer will do so.
+        # The functions that the loop has not called, and whether its timer will do so. One queue keeps their order.
         self._deferred: deque[Callable[[], object]] = deque()
         self._has_timer = False
         # The loop has only weak references. The task of an abandoned iterator must live until it is cancelled.
@@ -127,9 +127,8 @@ class LoopThread:
                 raise closed_client()
             if not self._loop:
                 self._loop = self.callers.start(self._serve)
-            if self._deferred:
-                self._loop.call_soon_threadsafe(self._call_deferred)
-            self._loop.call_soon_threadsafe(function)
+            self._deferred.append(partial(copy_context().run, function))
+            self._loop.call_soon_threadsafe(self._call_deferred)
 
     def defer(self, function: Callable[[], object]) -> None:
         """Like `submit`, but a busy client collects the functions. Waking the loop costs more than a token."""
@@ -230,9 +229,9 @@ class LoopThread:
     def _on_timer(self) -> None:
         with self._lock:
             is_busy = self._has_timer = not self._is_stopped and self._client._local.sharing.is_active()
-        self._call_deferred()
         if is_busy:
             asyncio.get_running_loop().call_later(_times.DEFER_SECONDS, self._on_timer)
+        self._call_deferred()
 
     def _is_current(self) -> bool:
         return self._loop is not None and asyncio._get_running_loop() is self._loop
