@@ -27,6 +27,7 @@ type subscriptionError struct {
 
 var (
 	valProblem = []string{problem.ContentType}
+	valBearer  = []string{`Bearer realm="mainstem"`}
 )
 
 // ErrIncarnationGone replaces the rejection NotFound for a client that has named an incarnation.
@@ -56,6 +57,9 @@ func (c *Context) writeError(err error) {
 	}
 	refusal := c.refusalOf(err)
 	refusal.SetRetryAfter(h)
+	if refusal.Kind.Status == http.StatusUnauthorized {
+		h[header.WWWAuthenticate] = valBearer
+	}
 	if refusal.Kind.Reason == problem.Connections.Reason {
 		h[header.Connection] = header.Close
 	}
