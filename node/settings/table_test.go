@@ -144,6 +144,9 @@ func TestFlagsAndVariablesSetTheirFieldOnly(t *testing.T) {
 			args := slices.DeleteFunc([]string{"--data-dir=d", "--node-id=n"}, func(arg string) bool {
 				return strings.HasPrefix(arg, "--"+s.flag+"=")
 			})
+			if l, _ := read(Serve, parseFlags(t, Serve), []string{s.env() + "=" + first}); !l.Auth.required() && !l.Auth.AllowAnonymous {
+				args = append(args, "--allow-anonymous")
+			}
 			defaults, _ := read(Serve, parseFlags(t, Serve, args...), nil)
 			want, _ := read(Serve, parseFlags(t, Serve, args...), nil)
 			if err := ownSettings(&want.Config)[i].value.set(first); err != nil {

@@ -134,7 +134,10 @@ func TestJobLogsEndVisiblyAfterARestore(t *testing.T) {
 			t.Errorf("got the exit code %d, error %v and output %q, want a reported failure", code, err, fileText(t, job.logPath))
 		}
 	}
-	commandAt(t, n, "stream tail -q jobs/older")
+	tail := startProgram(t, nil, "bin/mainstem", "stream", "tail", "-q", "jobs/older", "--url", n.URL())
+	if code, err := tail.Wait(stepTimeout); code != 1 || !strings.Contains(fileText(t, tail.logPath), "the stream is incomplete") {
+		t.Errorf("got the exit code %d and error %v from tail, want a reported failure", code, err)
+	}
 	if got, err := n.Client().Head("jobs/older", nil); err != nil || got.Header.Get("Stream-Close-Reason") != "lease_expired" {
 		t.Errorf("got %v, error %v, want the close reason lease_expired", got, err)
 	}

@@ -359,6 +359,7 @@ func observe(t *testing.T, n *harness.Node, sets ...*dataset) observation {
 }
 
 // withCurrentNames renames the earliest offset in the facts of a release. Up to 0.7.0, it also has an older name.
+// It omits require_subscribe, which now applies to all subscriptions.
 func withCurrentNames(facts map[string]string) map[string]string {
 	current := map[string]string{}
 	for name, value := range facts {
@@ -369,6 +370,7 @@ func withCurrentNames(facts map[string]string) map[string]string {
 		}
 		current[name] = value
 	}
+	delete(current, ".require_subscribe")
 	return current
 }
 

@@ -107,7 +107,7 @@ describe("a chat whose context is the store", { concurrency: true, timeout }, ()
     const own = {
       metadata: { a: 1 },
       parts: [
-        { type: "file", mediaType: "text/plain", url: "data:," },
+        { type: "file", mediaType: "text/plain", url: "data:text/plain;base64,aGk=" },
         { type: "data-x", data: 1 },
       ],
     }
