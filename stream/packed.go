@@ -75,7 +75,7 @@ func Pack(c Command, buf []byte) (packed Command, growth int) {
 
 // Pack returns the payload with Packed, which uses buf if that is large enough. It must not be empty.
 func (p Payload) Pack(buf []byte) Payload {
-	p.Packed = s2.Encode(buf[:cap(buf)], p.Data)
+	p.Packed = s2.Encode(buf[:cap(buf)], p.Data) //nolint:staticcheck // S2 is the stored format.
 	return p
 }
 

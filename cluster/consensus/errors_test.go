@@ -30,7 +30,7 @@ func TestErrorsOfRaftAreClassified(t *testing.T) {
 func TestANotificationUsesTheTermOfItsEntry(t *testing.T) {
 	q := commitNotification{Index: 42, Term: 7}.request(raft.RPCHeader{Addr: []byte("n1:1")})
 	if q.Term != 7 || q.PrevLogTerm != 7 || q.PrevLogEntry != 42 || q.LeaderCommitIndex != 42 ||
-		len(q.Entries) != 0 || string(q.Leader) != "n1:1" {
+		len(q.Entries) != 0 || string(q.Leader) != "n1:1" { //nolint:staticcheck // The field is still sent.
 		t.Fatalf("%+v", q)
 	}
 }

@@ -46,7 +46,7 @@ func (g *Group) BecomeCandidate() error { return g.node.startElection() }
 
 // AppendTo sends an AppendEntries request to another node, with this node as the sender.
 func (g *Group) AppendTo(to string, q raft.AppendEntriesRequest) error {
-	q.RPCHeader, q.Leader = g.node.header(), g.node.address()
+	q.RPCHeader, q.Leader = g.node.header(), g.node.address() //nolint:staticcheck // The field is still sent.
 	return g.node.current.Load().transport.NetworkTransport.AppendEntries(raft.ServerID(to),
 		raft.ServerAddress(g.peers.Addr(to)), &q, new(raft.AppendEntriesResponse))
 }
