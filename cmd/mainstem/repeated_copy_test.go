@@ -217,3 +217,33 @@ func TestAnExpiryInThePastIsRefused(t *testing.T) {
 	wantFailure(t, base, "", []string{"stream", "update", "s", "--expires-at=2020-01-31T12:00:00Z"}, "has passed")
 	wantStreamData(t, base, "s", "data")
 }
+
+func TestAFailedMigrationKeepsAnAppendThatItHasRead(t *testing.T) {
+	_, from := dev(t)
+	streamRequest(t, "PUT", from+"/s", "copy")
+	_, to := dev(t)
+	via := intercepted(t, to, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+		if r.Method == http.MethodPost {
+			streamRequest(t, "POST", to+"/s", "live", "Content-Type", "application/octet-stream")
+			streamRequest(t, "DELETE", from+"/s", "")
+		}
+		server.ServeHTTP(w, r)
+	})
+	tool(t, via, "", "import", "--from", from, "--url", via)
+	wantStreamData(t, to, "s", "live")
+}
+
+func TestAnAppendDuringAReplacementIsKept(t *testing.T) {
+	_, from := dev(t)
+	streamRequest(t, "PUT", from+"/s", "new")
+	_, to := dev(t)
+	streamRequest(t, "PUT", to+"/s", "old")
+	via := intercepted(t, to, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+		if r.Method == http.MethodDelete {
+			streamRequest(t, "POST", to+"/s", " live", "Content-Type", "application/octet-stream")
+		}
+		server.ServeHTTP(w, r)
+	})
+	wantFailure(t, via, works(t, from, "", "", "export"), []string{"import", "--on-conflict=replace"}, "s was not replaced")
+	wantStreamData(t, to, "s", "old live")
+}

@@ -15,7 +15,7 @@ import (
 
 const replaceHelp = "--on-conflict replace saves the new and the old stream in TMPDIR, which needs 4/3 of their " +
 	"size. It then deletes the old stream and creates the new one. Stop the clients of the stream first: they can see " +
-	"it missing, and their appends can be lost. If the stream has forks, nothing changes, and the exit code is 4.\n\n" +
+	"it missing, and an append makes the command fail. If the stream has forks, nothing changes, and the exit code is 4.\n\n" +
 	"If the new stream fails, or if you press Ctrl-C, the command restores a copy of the old one. If that fails too, " +
 	"or if the process is killed, the old stream remains in the file `mainstem-replaced-*.json`. Import this file with " +
 	"--on-conflict replace. Then delete it and `mainstem-import-*.json`. If the old stream has damaged archived data, " +
@@ -105,7 +105,7 @@ func swapStream(ctx context.Context, c *client.Client, s migrate.Stream, old cli
 		return fmt.Errorf("%w; %s has the previous content of %s; restore it with: mainstem import --on-conflict "+
 			"replace --input %s%s", err, previous, s.Name, shell.Quote(string(previous)), guard.flag())
 	}
-	switch err := c.Delete(uninterrupted, s.Name); {
+	switch err := c.DeleteIfMatch(uninterrupted, s.Name, old.Next); {
 	case migrate.IsRejection(err):
 		return "", errors.Join(fmt.Errorf("%s was not replaced: %w", s.Name, err), previous.remove())
 	case err != nil:

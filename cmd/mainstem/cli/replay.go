@@ -198,7 +198,7 @@ func (g *replayGuard) checkComplete(ctx context.Context, names []string) error {
 	}
 	return &client.Error{Status: http.StatusConflict, Detail: "some streams already have all data, but also unhandled messages; " +
 		"if they are originals, let the workers finish them, and if they are copies of a killed command, run `" +
-		strings.Join(commands[:min(len(commands), concurrentCopies)], "; ") + "`; then repeat this command"}
+		strings.Join(commands[:min(len(commands), concurrentCopies)], "; ") + "` on this server; then repeat this command"}
 }
 
 // BeforeCopy names each subscription of a stream once, or refuses the stream.
@@ -249,7 +249,7 @@ func (g *replayGuard) AfterCopy(ctx context.Context, name, tail string) error {
 		for i, id := range ids {
 			commands[i] = shell.Command("mainstem subscription skip --offset "+tail, id, name)
 		}
-		return fmt.Errorf("%s is copied, but not skipped: %w; run `%s`", name, err, strings.Join(commands, "; "))
+		return fmt.Errorf("%s is copied, but not skipped: %w; run `%s` on this server", name, err, strings.Join(commands, "; "))
 	}
 	return nil
 }

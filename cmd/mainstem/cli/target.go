@@ -140,9 +140,9 @@ func (s server) tokenFor(urls []string) string {
 	return s.Token
 }
 
-// nodeURL returns a URL without the default path of the streams.
+// nodeURL returns a URL without the default path of the streams, or its plural alias.
 func nodeURL(address string) string {
-	return strings.TrimSuffix(strings.TrimRight(address, "/"), streamPath)
+	return strings.TrimSuffix(strings.TrimSuffix(strings.TrimRight(address, "/"), streamPath+"s"), streamPath)
 }
 
 // withStreamPath adds the default path of the streams to a URL without a path, so that the URL of a node

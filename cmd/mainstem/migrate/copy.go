@@ -50,9 +50,10 @@ type streamCopy struct {
 	losses         *Losses
 	appended       func(bytes int)
 	batcher        *batcher
-	created        bool // This run has created the copy.
-	hadLabels      bool // This run has copied labels of the source.
-	verified       bool // The stored position is known to belong to these two streams.
+	created        bool   // This run has created the copy.
+	hadLabels      bool   // This run has copied labels of the source.
+	ownTail        string // The end of the data that this run has written to a copy that it has created, up to any other data.
+	verified       bool   // The stored position is known to belong to these two streams.
 
 	// The state of the target in the current attempt.
 	existing     client.Info // at the start of the attempt
@@ -226,6 +227,7 @@ func (c *streamCopy) create(ctx context.Context) (info client.Info, err error) {
 	}
 	info, c.created, err = c.target.Create(ctx, c.info.Name, o)
 	if c.created {
+		c.ownTail = info.Next
 		info.Labels = o.Labels
 	}
 	return info, explainBlocked(c.info.Name, err)
@@ -331,6 +333,9 @@ func (c *streamCopy) append(ctx context.Context, body []byte) error {
 	options := client.AppendOptions{ContentType: c.info.ContentType, IfMatch: c.targetOffset}
 	next, err := c.target.Append(ctx, c.info.Name, body, options)
 	if err == nil {
+		if c.ownTail == c.targetOffset {
+			c.ownTail = next
+		}
 		c.targetOffset = next
 		c.appended(len(body))
 	}

@@ -83,6 +83,7 @@ type entry struct {
 	policy *policy // nil unless the source shows it
 	// unfinished means that this run has created the copy and has never completed it, so that no client uses it.
 	unfinished bool
+	ownTail    string // see streamCopy
 }
 
 type migration struct {
@@ -321,8 +322,9 @@ func (m *migration) copy(ctx context.Context, e *entry, info client.Info) error 
 	m.record(info.Name, e, pending, e.err)
 	info.ContentType = cmp.Or(info.ContentType, "application/octet-stream")
 	c := streamCopy{source: m.Source, target: m.Target, positions: m.Positions, info: info, verified: unchanged,
-		appended: m.addBytes, losses: m.losses, hadLabels: e.labels != ""}
+		appended: m.addBytes, losses: m.losses, hadLabels: e.labels != "", ownTail: e.ownTail}
 	err := c.run(ctx)
+	e.ownTail = c.ownTail
 	hasOtherWriter := errors.Is(err, errDiffers) || errors.Is(err, errInUse) || errors.Is(err, errMoved) ||
 		hasStatus(err, http.StatusPreconditionFailed)
 	e.unfinished = (e.unfinished || c.created) && err != nil && !hasOtherWriter
@@ -335,7 +337,7 @@ func (m *migration) copy(ctx context.Context, e *entry, info client.Info) error 
 			m.report(fmt.Errorf("%s: deleted a different stream on the target to replace it", info.Name))
 		}
 	case e.unfinished && !isInterruption(ctx, err):
-		if deleteErr := removeIncomplete(ctx, m.Target, info.Name, cmp.Or(c.targetOffset, client.Start)); deleteErr != nil {
+		if deleteErr := removeIncomplete(ctx, m.Target, info.Name, e.ownTail); deleteErr != nil {
 			return fmt.Errorf("%w; %s", err, deleteErr.Error()) // Only err decides the result of the stream.
 		}
 		e.unfinished = false

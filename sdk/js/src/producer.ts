@@ -285,6 +285,7 @@ export class Producer {
   }
 
   async #post(append: Append): Promise<Stored> {
+    const epoch = this.#epoch
     const create = this.#seq === 0 ? append.create : undefined
     const headers = {
       "Content-Type": jsonType,
@@ -303,8 +304,8 @@ export class Producer {
       )
     const post = append.ids ? () => store().then(checkConfirmed) : store
     return post().catch(async (error: unknown) => {
-      if (append.create && !create && wasDeleted(append, error)) {
-        this.#beginEpoch()
+      if (append.create && !create && !append.outcome && wasDeleted(append, error)) {
+        if (epoch === this.#epoch) this.#beginEpoch() // A second sender of the append must use the same one.
         return this.#post(append)
       }
       if (!create || !(error instanceof NotFoundError)) throw error
