@@ -104,16 +104,11 @@ describe("the packed file", { timeout: 600_000 }, () => {
     assert.equal(await run("node", ["answer.js"]), "{ text: 'Hello' }\n{ text: ' world' }\n")
   })
 
-  it("adds at most 8 KB with gzip to the official client in a browser", async (t) => {
-    const size = async (contents: string) => {
-      const stdin = { contents, resolveDir: project }
-      const { outputFiles } = await build({ stdin, bundle: true, minify: true, format: "esm", write: false })
-      return gzipSync(outputFiles[0]!.contents).length
-    }
-    const official = await size('export { stream } from "@durable-streams/client"')
-    const added = (await size('export * from "@mainstem/sdk/browser"')) - official
-    t.diagnostic(`the official client has ${official} bytes, and the package adds ${added}`)
-    assert.ok(added <= 8000, `${added} bytes`)
+  it("bundles the reader for browsers in at most 13 KB with gzip", async () => {
+    const stdin = { contents: 'export * from "@mainstem/sdk/browser"', resolveDir: project }
+    const { outputFiles } = await build({ stdin, bundle: true, minify: true, format: "esm", write: false })
+    const { length } = gzipSync(outputFiles[0]!.contents)
+    assert.ok(length <= 13_000, `${length} bytes`)
   })
 
   it("bundles the hooks without the package ai, in at most 25 KB with gzip", async () => {
@@ -148,8 +143,8 @@ describe("the packed file", { timeout: 600_000 }, () => {
   it("lets a library declare the type of its own hook around useSharedChat", async () => {
     const hook = `
       import { useSharedChat } from "@mainstem/sdk/react"
-      export function useOwnChat(id: string) {
-        const { messages, send } = useSharedChat({ id })
+      export function useOwnChat(id: string, user: string) {
+        const { messages, send } = useSharedChat({ id, user })
         return { messages, send }
       }`
     write("hook.ts", hook)
