@@ -111,6 +111,19 @@ function observe(
   )
 }
 
+/** Checks that the start chunks of both tabs have the same message ID, and returns the observations without it. */
+function withoutMessageId({ result, observed }: Awaited<ReturnType<typeof observe>>) {
+  const ids: unknown[] = []
+  const pages = ["page of the asker", "page of the joiner"].map((page) => {
+    const [{ messageId, ...start }, ...rest] = observed[page] as [{ messageId?: unknown }, ...unknown[]]
+    ids.push(messageId)
+    return [page, [start, ...rest]] as const
+  })
+  assert.ok(ids[0], "The answer has no message ID.")
+  assert.equal(ids[1], ids[0])
+  return { result, observed: { ...observed, ...Object.fromEntries(pages) } }
+}
+
 for (const [title, scenario] of Object.entries(scenarios)) {
   describe(`alone and with the adapter: ${title}`, { concurrency: true, timeout }, () => {
     for (const framework of compared.filter((name) => isDefined(name, title))) {
@@ -120,7 +133,8 @@ for (const [title, scenario] of Object.entries(scenarios)) {
         // A callback can follow the end of the response.
         const calls = ({ observed }: typeof want) => observed["application of the asker"]?.length ?? 0
         await until("the callbacks", () => others.every((got) => calls(got) >= calls(want)))
-        for (const got of others) assert.deepEqual(got, want)
+        // A stored message needs an ID, so the adapter adds one where the AI SDK alone leaves that to each tab.
+        for (const got of others) assert.deepEqual(framework === "AI SDK" ? withoutMessageId(got) : got, want)
       })
     }
   })
