@@ -6,7 +6,7 @@ import { streamText as streamText5 } from "ai-5"
 import { streamText as streamText6 } from "ai-6"
 import { MockLanguageModelV3 } from "ai/test"
 import { z } from "zod"
-import type { GenerateRun } from "../../src/adapters/ai-sdk.ts"
+import type { GenerateRun, RunsOptions } from "../../src/adapters/ai-sdk.ts"
 import { type Site, withSite } from "./attempts.ts"
 import { textsOf } from "./hidden-notes.ts"
 import { readableOf } from "./streams.ts"
@@ -29,10 +29,12 @@ const typed = () => ({
 interface Setup {
   output?: () => unknown
   stream?: unknown
+  runs?: Partial<RunsOptions>
 }
 
 /** Runs an answer of five steps, alone or with a hand-over in its second and third one. `make` runs in each attempt. */
-async function answer(site: Site | undefined, make: () => Prepare, { output = typed, stream = streamText }: Setup) {
+async function answer(site: Site | undefined, make: () => Prepare, setup: Setup) {
+  const { output = typed, stream = streamText, runs } = setup
   const [ledger, prompts] = [[] as string[], [] as unknown[]]
   const left: Promise<void>[] = []
   // What the folder has before the last step ends.
@@ -76,11 +78,11 @@ async function answer(site: Site | undefined, make: () => Prepare, { output = ty
     return { ledger, prompts }
   }
   const generate: GenerateRun = async (_, __, run) => loop(await run.prepare({ tools, prepareStep: make() }))
-  const id = await site.ask(site.add(generate))
+  const id = await site.ask(site.add(generate, {}, runs))
   for (const i of [0, 1]) {
     await until("the hand-over", async () => left.length > i || !(await site.leases()).length)
     await left[i]
-    await site.start(generate)
+    await site.start(generate, {}, runs)
   }
   const { outcomes } = await site.ended()
   return { ledger, prompts, id, stored, outcomes, errors: site.servers.flatMap(({ errors }) => errors.map(String)) }
@@ -193,8 +195,23 @@ describe("prepareStep after a hand-over", { concurrency: 4, timeout }, () => {
         if (stepNumber === 3) throw new TypeError("fetch failed", { cause: new Error("ECONNRESET") })
         return {}
       }
-      const { ledger, outcomes } = await answer(site, () => prepareStep, {})
+      const { ledger, outcomes } = await answer(site, () => prepareStep, { runs: { modelRetrySeconds: 0 } })
       assert.deepEqual([ledger.length, Object.values(outcomes!)], [3, ["failed"]])
+    }),
+  )
+
+  it(
+    "is called for the same step after a failure of the network and a pause",
+    withSite(async (site) => {
+      let failures = 0
+      const prepareStep: Prepare = ({ stepNumber }) => {
+        if (stepNumber === 3 && !failures++) throw new TypeError("fetch failed", { cause: new Error("ECONNRESET") })
+        return { providerOptions: { x: { stepNumber } } }
+      }
+      const { ledger, prompts, stored, outcomes } = await answer(site, () => prepareStep, {})
+      const alone = await answer(undefined, () => prepareStep, {})
+      assert.deepEqual([{ ledger, prompts }, outcomes], [alone, undefined])
+      assert.ok(stored!.includes('"mainstem":"pause"'))
     }),
   )
 
