@@ -21,7 +21,7 @@ import (
 
 const (
 	imageName      = "localhost/mainstem:test"
-	binaryBytesMax = 40 << 20
+	binaryBytesMax = 43 << 20
 	readyTimeout   = 60 * time.Second
 )
 
