@@ -16,7 +16,8 @@ import (
 )
 
 // allocationFactor is how many times its own size a refused request may allocate. Decoding a list of tiny values takes over 100.
-const allocationFactor = 16
+// With the race detector, pools drop buffers, and each new one grows to about four times the size.
+const allocationFactor = 16 + 4*httpapi.RaceAllocs
 
 // repeated returns about size bytes of elements, in each of which a random word replaces the first #.
 func repeated(random *rand.Rand, element string, size int) string {
