@@ -44,6 +44,7 @@ func TestCheckCredentialsNeedsNoRequest(t *testing.T) {
 			defer services.Close()
 			t.Setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", services.URL)
 			t.Setenv("AWS_ENDPOINT_URL", services.URL)
+			t.Setenv("AWS_ENDPOINT_URL_STS", services.URL)
 			if c.variable != "" {
 				t.Setenv(c.variable, c.value)
 			}

@@ -45,7 +45,7 @@ func TestBackupsWorkWithEachSourceOfCredentials(t *testing.T) {
 		location := fmt.Sprintf("s3://%s/%s?endpoint=http://%s&region=%s", bucket, name, s.addr, region)
 		cmd := exec.Command(harness.Binary(t), "backup", "create", location, "--url", node.URL())
 		cmd.Dir = dir
-		cmd.Env = append(strings.Fields(c.variables), "HOME="+dir, "AWS_EC2_METADATA_DISABLED=true", "AWS_ENDPOINT_URL="+tokens.URL)
+		cmd.Env = append(strings.Fields(c.variables), "HOME="+dir, "AWS_EC2_METADATA_DISABLED=true", "AWS_ENDPOINT_URL_STS="+tokens.URL)
 		out, err := cmd.CombinedOutput()
 		isStored := len(s.list(name+"/")) > 0
 		if wantsBackup := c.wantErr == ""; (err == nil) != wantsBackup || isStored != wantsBackup || !strings.Contains(string(out), c.wantErr) {
