@@ -24,6 +24,7 @@ type workerRecipe struct {
 	subscription, folder     string
 	message                  string // a format for the marker
 	create                   string // the flags of `subscription create`, if the program does not create its own
+	success                  string // precedes a marker, if the program also prints refused messages
 	trimsItself              bool
 }
 
@@ -34,7 +35,8 @@ var workerRecipes = map[string]workerRecipe{
 	"drain":   {guide: "retention.md", file: "drain.mjs", subscription: "drain", folder: "inbox/", message: `%q`, trimsItself: true},
 	"timer": {guide: "timers.md", file: "remind.mjs", subscription: "remind", folder: "reminders/", message: `{"to":%q,"seconds":1}`,
 		trimsItself: true},
-	"mail":     {guide: "consumer-recipes.md", file: "mail.mjs", subscription: "mail", folder: "mails/", message: `{"to":%q}`},
+	"mail": {guide: "consumer-recipes.md", file: "mail.mjs", subscription: "mail", folder: "mails/", message: `{"to":%q}`,
+		success: "200 "},
 	"envelope": {guide: "envelopes.md", file: "ship.mjs", subscription: "ship", folder: "orders/", message: `{"type":%q,"data_base64":""}`},
 	"webhook": {guide: "webhooks.md", file: "receiver.mjs", subscription: "mailer", folder: "orders/", message: `%q`,
 		create: "--webhook http://ADDR/hook"},
@@ -66,7 +68,7 @@ func TestWorkerRecipesSurviveEraseTrimRestoreAndRebuild(t *testing.T) {
 			expect := func(markers ...string) {
 				t.Helper()
 				want = append(want, markers...)
-				worker.waitOutput(t, want[len(want)-1])
+				worker.waitOutput(t, recipe.success+want[len(want)-1])
 				awaitIdle(t, node, recipe.subscription)
 				log := refusedMail.ReplaceAllString(fileText(t, worker.logPath), "")
 				if got := marker.FindAllString(log, -1); !slices.Equal(got, want) {

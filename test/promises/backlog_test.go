@@ -48,7 +48,8 @@ func storeBacklog(d *dataset) {
 		streams.send(204, "POST", stream, asJSON, "2")
 	}
 	streams.claim(subscriptionPath(consumer), "0")(afterFirst[0], true)
-	d.request(200, "POST", subscriptionPath(webhook)+"/skip", asJSON, fmt.Sprintf(`{"stream":%q,"offset":"index:2"}`, streams.name("0")))
+	d.request(200, "POST", subscriptionPath(webhook)+"/skip", asJSON,
+		fmt.Sprintf(`{"stream":%q,"offset":%q}`, streams.name("0"), afterFirst[0]))
 	d.awaitFact(question{method: "GET", path: subscriptionPath(webhook)}, ".status", `"failed"`)
 }
 
