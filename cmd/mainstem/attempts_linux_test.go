@@ -10,8 +10,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -69,17 +67,6 @@ func launchNode(t *testing.T, args ...string) brokenWay {
 		"--drain-spread=10ms"}, args...)...)
 	awaitReady(t, n.admin)
 	return n
-}
-
-func writeFileIn(t *testing.T, dir, name, content string) string {
-	path := filepath.Join(dir, name)
-	if err := os.WriteFile(path+".new", []byte(content), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Rename(path+".new", path); err != nil {
-		t.Fatal(err)
-	}
-	return path
 }
 
 func mistakesWithKeys(t *testing.T) []mistake {

@@ -214,3 +214,14 @@ func unpack(t *testing.T, path string) map[string][]byte {
 		}
 	}
 }
+
+func writeFileIn(t *testing.T, dir, name, content string) string {
+	path := filepath.Join(dir, name)
+	if err := os.WriteFile(path+".new", []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Rename(path+".new", path); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}

@@ -22,7 +22,7 @@ var tierMutants = []mutant{
 	{
 		name:   "archived data deleted too early",
 		breaks: "a lagging node refers to a deleted object",
-		edits:  []edit{{"storage/tier/collect.go", "o.ReleasedIndex <= applied && ", ""}},
+		edits:  []edit{{"storage/tier/collect.go", "o.ReleasedIndex <= applied && ", "applied >= 0 && "}},
 		caught: []catcher{inUnit("test/sim", "TestDeletionWaitsForMembersAndBackups")},
 	},
 	{
