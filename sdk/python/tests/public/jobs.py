@@ -40,6 +40,19 @@ async def outlast(chats: Chats, name: str, id: str, model: Any) -> list[int]:
     return list(history.attempts.values())
 
 
+def retried(model: Any) -> Any:
+    """Returns a model whose lost connections count as those of its provider. A run retries no other node of a graph."""
+
+    async def wrapped(run: Any) -> Any:
+        try:
+            async for value in model(run):
+                yield value
+        except ConnectionError as error:
+            raise ConnectionError(str(error)) from None
+
+    return wrapped
+
+
 def queued(chats: Chats, model: Any, tasks: list[asyncio.Task[None]]) -> Runs:
     """Returns runs whose queue starts a task for each attempt at once."""
 

@@ -130,6 +130,9 @@ class Starter:
         if parts.decisions_of(self._run.messages):
             raise InvalidRequestError("The graph lacks the interrupt. Give it a checkpointer that all servers share.")
         answer.open = {}
+        # The thread has the repeated response, so the model would get its calls twice.
+        if isinstance(saver := self._graph.checkpointer, BaseCheckpointSaver):
+            await saver.adelete_thread(self._config["configurable"]["thread_id"])
         await self._history.load(self._run.messages)
         input = {**start.input, "messages": self._history.input()}
         return Start(self._graph, input, [parts.ToolError(id, INTERRUPTED_TEXT) for id in ids])

@@ -68,6 +68,19 @@ class _Serializer:
         return deepcopy(value) if kind == "copied" else value
 
 
+class _Unserialized:
+    def dumps_typed(self, value: Any) -> tuple[str, Any]:
+        return "plain", value
+
+    def loads_typed(self, data: tuple[str, Any]) -> Any:
+        return data[1]
+
+
+def temporary_saver() -> InMemorySaver:
+    """Returns a checkpointer for one attempt of a graph that has none. The state of such a graph can be any object."""
+    return InMemorySaver(serde=_Unserialized())
+
+
 class Thread(InMemorySaver):
     def __init__(self, graph: Pregel, run: ModelRun, id: str, history: list[BaseMessage], *, is_limited: bool) -> None:
         """`history` has the messages before the answer."""

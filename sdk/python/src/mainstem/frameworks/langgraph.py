@@ -13,7 +13,6 @@ from langchain_core.runnables import RunnableConfig
 from langchain_core.runnables.config import merge_configs
 from langgraph.channels import LastValue
 from langgraph.checkpoint.base import BaseCheckpointSaver
-from langgraph.checkpoint.memory import InMemorySaver
 from langgraph.pregel import Pregel
 from langgraph.types import Command
 
@@ -28,7 +27,7 @@ from ._langgraph_messages import messages_of
 from ._langgraph_start import Start, Starter
 from ._langgraph_state import State
 from ._langgraph_steps import Permit, Steps
-from ._langgraph_thread import Thread, remove_superseded
+from ._langgraph_thread import Thread, remove_superseded, temporary_saver
 from ._langgraph_tools import EarlyResult, Tools
 from ._loop import Loop
 
@@ -105,13 +104,15 @@ async def stream(
             adds for the model alone, last for one answer.
         idempotent: As in [`pydantic_ai.stream`](#pydantic_aistream).
     """
-    graph = graph.copy({"checkpointer": InMemorySaver()}) if keep_state and not graph.checkpointer else graph
     # A field can have the position of a message.
     while keep_state and run.has_older:
         await run.load_older(limit=200)
     loop, kept = Loop(run, "langgraph", has_secret, starts_tools=True), State(graph, run, keeps_fields=keep_state)
-    history = History(run, loop, has_saver=bool(graph.checkpointer), keeps_hidden=keep_state)
-    attempt = _Attempt(graph, run, loop, Answer(run, nodes), history, kept, config or {}, options)
+    history = History(run, loop, has_saver=keep_state or bool(graph.checkpointer), keeps_hidden=keep_state)
+    keeps_thread = graph.checkpointer is not False
+    # The state enters a graph through a checkpoint. Without `keeps_thread`, the checkpoints last only for this attempt.
+    graph = graph.copy({"checkpointer": temporary_saver()}) if keep_state and not graph.checkpointer else graph
+    attempt = _Attempt(graph, run, loop, Answer(run, nodes), history, kept, config or {}, options, keeps_thread)
     async with aclosing(loop.watch(attempt.answer(state or {}, idempotent))) as watched:
         async for value in watched:
             yield value
@@ -128,9 +129,10 @@ class _Attempt:
         kept: State,
         config: RunnableConfig,
         options: dict[str, Any],
+        keeps_thread: bool,
     ) -> None:
         self._graph, self._run, self._loop, self._answer, self._options = graph, run, loop, answer, options
-        self._history, self._kept = history, kept
+        self._history, self._kept, self._keeps_thread = history, kept, keeps_thread
         self._thread: Thread | None = None
         self._tools = Tools(graph, sends_early=run.continues)
         decisions = run._call.decisions
@@ -151,9 +153,9 @@ class _Attempt:
             self._loop.expect_again([*starter.postponed, *starter.denied])
             answer.has_held_denial = bool(starter.denied)
             start: Start | None = await starter.start(state, self._thread.counters if self._thread else {})
-            if start and self._kept.keys and isinstance(start.input, dict):
-                await self._kept.restore(self._graph.checkpointer, self._config)
             while start:
+                if self._kept.keys and isinstance(start.input, dict):
+                    await self._kept.restore(self._graph.checkpointer, self._config)
                 async with aclosing(self._values_of(start)) as batches:
                     async for batch in batches:
                         async with aclosing(self._parts_of(batch)) as values:
@@ -185,11 +187,11 @@ class _Attempt:
 
     @property
     def _has_saver(self) -> bool:
-        return isinstance(self._graph.checkpointer, BaseCheckpointSaver)
+        return self._keeps_thread and isinstance(self._graph.checkpointer, BaseCheckpointSaver)
 
     async def _open_thread(self) -> None:
         run = self._run
-        if Thread.fits(self._graph, run):
+        if self._keeps_thread and Thread.fits(self._graph, run):
             remove_superseded(run)
             before = copies_of(self._history.with_joined(self._history.before))
             thread = Thread(self._graph, run, self._id, before, is_limited=not self._kept.keys)

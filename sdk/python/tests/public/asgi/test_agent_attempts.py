@@ -48,6 +48,7 @@ class Servers:
 
     def __init__(self, page: Page, idempotent: list[str]) -> None:
         self.page, self.script, self.idempotent = page, page.script, idempotent
+        self.options: dict[str, Any] = {}
         self.all: list[Runs] = []
         self.requests: list[Call] = []
 
@@ -55,7 +56,7 @@ class Servers:
         names = self.page.names
         module = names.get("langgraph") or names.get("openai_agents") or names["pydantic_ai"]
         stream = module.stream_ag_ui if self.page.is_ag_ui else module.stream
-        return stream(names.get("graph") or names["agent"], run, idempotent=self.idempotent)
+        return stream(names.get("graph") or names["agent"], run, idempotent=self.idempotent, **self.options)
 
     async def start(self) -> None:
         names = self.page.names

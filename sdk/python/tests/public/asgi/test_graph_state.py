@@ -10,7 +10,7 @@ from typing import Annotated, Any
 
 import pytest
 from differential import Stage, stage
-from jobs import outlast, reserve, write
+from jobs import outlast, reserve, retried, write
 from providers import Step
 from test_same_prompts_langgraph import Agent
 
@@ -124,6 +124,16 @@ async def test_state_is_kept_unless_the_option_is_off(client: Mainstem) -> None:
     assert [await book.send(text) for text in "cd"] == ["c", "c d"]
 
 
+async def test_graph_that_refuses_a_checkpointer_keeps_its_state_but_no_thread(
+    client: Mainstem, errors: list[Any]
+) -> None:
+    book = Notebook(client)
+    book.new_saver = lambda: False
+    assert [await book.send(text) for text in "ab"] == ["a", "a b"]
+    await book.send("ask")
+    assert "Compile it with a checkpointer" in str(errors.pop().exc_info[1])
+
+
 async def test_state_outlasts_a_stop_and_an_approval(client: Mainstem) -> None:
     book = Notebook(client)
     hanging = asyncio.create_task(book.send("hang"))
@@ -149,7 +159,7 @@ async def test_attempt_that_ends_before_its_input_leaves_the_state(client: Mains
     book = Notebook(client)
     await book.send("a")
     job, book.new_saver = await reserve(book.chats, book.name, "b", format="parts"), Failing
-    assert await outlast(book.chats, book.name, job, book.model) == [2]
+    assert await outlast(book.chats, book.name, job, retried(book.model)) == [2]
     assert parts.text_of((await book.messages())[-1]) == "a b"
 
 

@@ -187,6 +187,7 @@ builder = StateGraph(State).add_node(fetch).add_node(report).add_edge(START, "fe
 builder.add_conditional_edges("fetch", lambda state: "fetch" if len(state["pages"]) < 1000 else "report")
 """
     servers = await deploy("langgraph", more=f"size = {size}{code}")
+    servers.options = {"keep_state": size == 10_000}  # A graph that keeps its state has no limit.
     await servers.ask("hello")
     await servers.page.texts()
     if size == 10_000:
