@@ -20,6 +20,7 @@ from typing import Any
 from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, SystemMessage, ToolMessage, messages_from_dict
 
 from .. import ModelRun
+from .._chats.format.endings import GO_ON_ID
 from .._chats.format.fields import Json, present
 from .._chats.format.prompts import is_call, result_of
 from .._chats.format.results import name_of
@@ -152,6 +153,9 @@ class History:
         is_unchanged = _is_same if self._keeps_hidden else _only_adds
         split: list[BaseMessage] = []
         for message in state:
+            # A checkpoint can still have the request to continue a cut answer, which later turns must not get.
+            if message.id == GO_ON_ID and not any(one.id == GO_ON_ID for one in self.messages):
+                continue
             joined, pieces = self._joins.get(message.id, (None, []))
             split += self._split(pieces) if joined and is_unchanged(joined, message) else [message]
         return split

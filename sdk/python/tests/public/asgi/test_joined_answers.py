@@ -202,8 +202,7 @@ async def test_guardrail_applies_after_a_checkpoint(
     actions = "continue continue approve ask approve ask"
     await converse(site, provider, "langgraph", "chat", actions, has_saver=True, keep_state=keep_state)
     assert "Secret" in str(await site.settled())
-    # `keep_state` keeps the checkpoint's request to continue, which separates the pieces.
-    kept = ["One Two", "Three"] if keep_state else ["One Two Three"]
+    kept = ["One Two Three"]
     assert [*map(said_in, provider.prompts[4:])] == [kept, [*kept, "Four"], [*kept, "Four", "Five"]]
 
 

@@ -11,12 +11,13 @@ _REASONS = {
     **dict.fromkeys(("length", "max_tokens", "max_output_tokens", "model_context_window_exceeded"), "length"),
     **dict.fromkeys(("content_filter", "content_filtered", "refusal", "safety"), "content-filter"),
 }
+GO_ON_ID = "mainstem-continue"
 
 
 def request_to_go_on() -> Json:
     """Returns what a model gets after a cut answer. Many providers refuse a prompt that ends with an answer."""
     text = "Your answer was cut at the limit of tokens. Continue exactly where it ends, and repeat nothing."
-    return {"id": "mainstem-continue", "role": "user", "parts": [{"type": "text", "text": text}]}
+    return {"id": GO_ON_ID, "role": "user", "parts": [{"type": "text", "text": text}]}
 
 
 def with_finish_reason(event: Json, word: object) -> Json:
