@@ -97,6 +97,7 @@ class Reference:
 
     def _row(self, name: str) -> tuple[str, str]:
         one = self.names[name]
+        self._options(one)  # The row omits the options, so the docstring must describe them.
         summary = summary_of(sections_of(one)[0])
         if is_called(one):
             name += f"({', '.join(word.partition(': ')[0] for word in self._words(one))})"
