@@ -219,9 +219,21 @@ class _Answer:
         # A resuming client may accept another encoding. From ASGI 2.4 on, frameworks do not wait for a disconnect.
         headers = [header for header in scope["headers"] if header[0] != b"accept-encoding"]
         asgi = {**scope.get("asgi", {}), "spec_version": "2.3"}
+        inner = {**scope, "headers": headers, "asgi": asgi}
+
+        # Outer middlewares read what the router adds to the scope, such as the route for their metrics.
+        def share_scope() -> None:
+            scope.update({key: value for key, value in inner.items() if key not in ("headers", "asgi")})
+
+        async def send(message: Message) -> None:
+            if message["type"] == "http.response.start":
+                share_scope()
+            await self._take(message)
+
         try:
-            await app({**scope, "headers": headers, "asgi": asgi}, self._give, self._take)
+            await app(inner, self._give, send)
         finally:
+            share_scope()
             await self._end("stopped" if self._ended.is_set() else "incomplete")
 
     async def _give(self) -> Message:
@@ -229,6 +241,8 @@ class _Answer:
             await self._ended.wait()
             return {"type": "http.disconnect"}
         message = self._body.pop(0) if self._body else await self._receive()
+        if "error" in message:
+            raise message["error"]
         self._has_body = message.get("more_body", False)
         return message
 
@@ -377,9 +391,13 @@ class _Client:
 
 # A server drops the unread body of a client that has left, and the body can have the ID.
 async def _read_body(receive: Receive) -> list[Message]:
-    messages, size = [await receive()], 0
-    while messages[-1].get("more_body") and (size := size + len(messages[-1].get("body", b""))) < _BODY_BYTES_MAX:
+    messages, size = list[Message](), 0
+    try:
         messages.append(await receive())
+        while messages[-1].get("more_body") and (size := size + len(messages[-1].get("body", b""))) < _BODY_BYTES_MAX:
+            messages.append(await receive())
+    except Exception as error:  # An outer middleware refuses the body. The framework has the handler for its error.
+        messages.append({"error": error})
     return messages
 
 

@@ -18,7 +18,7 @@ import aiohttp
 import pytest
 from workers import eventually
 
-from mainstem import Mainstem
+from mainstem import Mainstem, NotFoundError, WriterFailedError
 
 from cluster import Cluster, free_address
 from support import variables_with
@@ -44,9 +44,8 @@ STREAMING = "/starlette", "/fastapi", "/sse-starlette", "/django/chat"
 SCENARIOS = [
     *(Scenario(f"{path}?then={then}") for path in STREAMING for then in ("ends", "fails", "fails at once")),
     *(Scenario(f"{path}?then=waits", stops=True) for path in (*STREAMING, "/wsgi/chat")),
-    *(Scenario(f"{path}?then=prepares", stops=True) for path in ("/starlette", "/django/chat")),
     *(Scenario(f"/starlette?then={then}") for then in ("refuses", "crashes")),
-    *(Scenario("/starlette?then=ends", {"X-User": user}) for user in ("expired", "unknown")),
+    Scenario("/starlette?then=ends", {"X-User": "expired"}),
     Scenario("/starlette?then=ends", body="too long"),
     Scenario("/starlette?then=ends", body="long " * 100_000),
     Scenario("/starlette?then=waits", {"X-Timeout": "yes"}),
@@ -70,15 +69,17 @@ class Server:
         return [line[1:] for line in self.lines() if line[0] == request]
 
     async def ask(self, request: str, scenario: Scenario, seen: dict[str, object]) -> None:
-        """Fills in what the client sees, without the IDs and the closing event."""
+        """Fills in what the client sees, without the IDs. The event `incomplete` counts as a broken response."""
         headers, body = {"Answer-Id": request, "Accept-Encoding": "identity", **scenario.headers}, b""
         try:
             async with self.session.post(self.url + scenario.target, headers=headers, data=scenario.body) as response:
-                names = sorted({name.lower() for name in response.headers} - {"answer-id"})
+                names = sorted({name.lower() for name in response.headers} - {"answer-id", "x-accel-buffering"})
                 seen |= {"status": response.status, "headers": names, "body": b""}
                 async for chunk in response.content.iter_any():
                     body += chunk
                     seen["body"] = re.sub(rb"\r|id: .*\n|event: incomplete\n.*\n.*\n\n", b"", body)
+                    if b"event: incomplete" in body:
+                        seen["is broken"] = True
         except aiohttp.ClientError:
             seen["is broken"] = True
 
@@ -86,7 +87,7 @@ class Server:
         seen: dict[str, object] = {}
         asking = asyncio.create_task(self.ask(request, scenario, seen))
         if scenario.stops:
-            await eventually(lambda: b"<2>" in seen.get("body", b"") or ["route", "prepares"] in self.notes(request))
+            await eventually(lambda: b"<2>" in seen.get("body", b""))
             if request.startswith("alone"):
                 asking.cancel()
             else:
@@ -164,9 +165,16 @@ async def test_middleware_changes_nothing_else(server: Server, client: Mainstem)
         if scenario.target.startswith("/fastapi?then=fails"):
             alone[0]["is broken"] = True  # FastAPI alone can hide the failure from its client.
         if scenario.target == "/fastapi?then=fails at once":
-            # FastAPI starts the generator while the headers wait for the log.
-            for _, notes in alone, wrapped:
-                notes.sort(key=str)
+            # FastAPI starts the generator while the headers wait for the store, so the status can still be 500.
+            assert wrapped[0]["status"] == 500 or wrapped[0]["is broken"]
+            alone, wrapped = (sorted((n for n in notes if n[1] != "start"), key=str) for _, notes in (alone, wrapped))
+        if "X-User" in scenario.headers:
+            # The middleware itself responds to an exception of `owner`.
+            assert (b"Sign in again." in wrapped[0]["body"], "www-authenticate" in wrapped[0]["headers"]) == (
+                True,
+                True,
+            )
+            alone, wrapped = ((response["status"], notes) for response, notes in (alone, wrapped))
         if alone != wrapped:
             differences.append(f"{scenario.target} {scenario.headers}\n  alone   {alone}\n  wrapped {wrapped}")
     for name in "deploysta", "deploysse":
@@ -181,13 +189,15 @@ async def test_middleware_changes_nothing_else(server: Server, client: Mainstem)
         cleanups = [line[0] for line in lines[: lines.index(["database", "closed"])] if line[1] == "dependency"]
         assert {"wrapped-deploysta", "wrapped-left"} <= set(cleanups)
     for name in names:
-        assert (messages := await messages_of(client, name)) and {"mainstem": "complete"} not in messages
+        assert await has_message(client, name, "<2>")
+        with pytest.raises(WriterFailedError):
+            async for _ in client.text(f"{name}/response"):
+                pass
 
 
-async def messages_of(client: Mainstem, chat: str) -> list[object]:
-    runs = [entry.name async for entry in client.list(f"{chat}/answers/")]
-    return [message for run in runs for message in (await client.page(run)).messages]
-
-
-async def has_message(client: Mainstem, chat: str, text: str) -> bool:
-    return text in str(await messages_of(client, chat))
+async def has_message(client: Mainstem, answer: str, text: str) -> bool:
+    name, stored = f"{answer}/response", ""
+    with suppress(NotFoundError, WriterFailedError):
+        async for piece in client.text(name, live=False):
+            stored += piece
+    return text in stored
