@@ -96,7 +96,7 @@ async def test_each_finished_turn_reaches_the_database_once(client: Mainstem, mo
 
         # This server dies after the last token: the log never gets the end.
         last_token = asyncio.Event()
-        monkeypatch.setattr("mainstem._chats.run.turn.add_own_end", lambda *_: asyncio.sleep(0))
+        monkeypatch.setattr("mainstem._chats.run.turn._add_own_end", lambda *_: asyncio.sleep(0))
         dying = asyncio.create_task(ask(name, "last", "word", last_token))
         await eventually(lambda: _is_answering(chats, name))
         await chats.add_messages(f"{name}2", [message("q"), message("a")])

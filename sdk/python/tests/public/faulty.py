@@ -1,4 +1,4 @@
-"""job_app.py with a model that test_celery.py controls. Each user message is a directory."""
+"""examples/django with a model that test_celery.py controls. Each user message is a directory."""
 
 import os
 import signal
@@ -7,22 +7,23 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import job_app as app
+import app
+import tasks
 from django import urls
 from django.conf import settings
 from django.core.asgi import get_asgi_application
 from django.db import connections
 from django.http import HttpRequest, HttpResponse, JsonResponse
 
-from mainstem import parts, path
-from mainstem.blocking import Chats, Mainstem, ModelRun
+from mainstem import parts
+from mainstem.blocking import Chats, Mainstem, ModelRun, Runs
 
 import times
 
 
 def model(run: ModelRun) -> Iterator[str]:
     """Returns three tokens, and obeys the file with the number of its attempt."""
-    folder = Path(parts.text_of(run.messages[-1]))
+    folder = Path(parts.text_of(run.messages[0]))
     attempt = len(list(folder.glob("*.began")))
     (folder / f"{attempt}.began").touch()
     order = folder / str(attempt)
@@ -33,7 +34,7 @@ def model(run: ModelRun) -> Iterator[str]:
         if order.read_text() == "die":
             os.kill(os.getpid(), signal.SIGKILL)
         if order.read_text() == "fail":
-            raise RuntimeError("the model has failed")
+            raise ConnectionError("the model has failed")
         for i in range(3, 10**9 if order.read_text() == "run on" else 30):
             time.sleep(0.02)
             yield f"{attempt}.{i}"
@@ -41,16 +42,22 @@ def model(run: ModelRun) -> Iterator[str]:
         (folder / f"{attempt}.ended").touch()
 
 
-def deliver_again(request: HttpRequest, chat: str, id: str) -> HttpResponse:
-    app.write_answer.delay(app.folder_of(request) + path("{}", chat), id)
+def send(name: str) -> None:
+    sent.append(name)
+    tasks.take_run.delay(name)
+
+
+def deliver_again(_: HttpRequest) -> HttpResponse:
+    for name in sent.copy():
+        tasks.take_run.delay(name)
     return HttpResponse()
 
 
-def folder_from_database(request: HttpRequest, folder_of: Any = app.folder_of) -> str:
+def user_from_database(request: HttpRequest, user_of: Any = app.user_of) -> str:
     """Opens a connection, as a real login does."""
     connections["default"].ensure_connection()
     databases.append(connections["default"])
-    return folder_of(request)
+    return user_of(request)
 
 
 def count_connections(_: HttpRequest) -> HttpResponse:
@@ -58,12 +65,18 @@ def count_connections(_: HttpRequest) -> HttpResponse:
 
 
 databases: list[Any] = []
-settings.DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": Path.home() / "database"}}
-app.model, app.folder_of = model, folder_from_database
+sent: list[str] = []
 # These limits outlast each stall of a busy machine.
 times.reset()
 times.change(keep_alive=0.3, poll_max=3600)
-app.mainstem = Mainstem(os.environ["DS_URL"].split(","), token=os.environ["DS_TOKEN"], retry_seconds=120)
-app.chats = Chats(app.mainstem, poll_seconds=3600)
-app.urlpatterns += [urls.path("again/<chat>/<id>", deliver_again), urls.path("connections", count_connections)]
-application, asgi, celery = app.application, get_asgi_application(), app.celery
+mainstem = Mainstem(os.environ["DS_URL"].split(","), token=os.environ["DS_TOKEN"], retry_seconds=120)
+tasks.chats = Chats(mainstem, poll_seconds=3600)
+tasks.runs = Runs(tasks.chats, model, folder="runs/chat/", job=send, deadline_seconds=3600)
+
+import views  # noqa: E402 It takes the objects above from tasks.py.
+import wsgi  # noqa: E402
+
+views.user_of = user_from_database
+settings.DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": Path.home() / "database"}}
+wsgi.urlpatterns += [urls.path("again", deliver_again), urls.path("connections", count_connections)]
+application, asgi, celery = wsgi.application, get_asgi_application(), tasks.celery

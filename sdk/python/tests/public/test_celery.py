@@ -1,4 +1,4 @@
-"""Runs job_app.py and examples/django with gunicorn, uvicorn and Celery."""
+"""Runs examples/django with gunicorn, uvicorn and Celery."""
 
 import asyncio
 import json
@@ -33,7 +33,11 @@ def start(cluster: Cluster, tmp_path: Path) -> Iterator[Start]:
 
     def start(*arguments: object, **variables: str) -> subprocess.Popen[bytes]:
         variables |= {"DS_URL": ",".join(cluster.urls), "DS_TOKEN": cluster.api_key, "SECRET_KEY": "test"}
-        variables |= {"BROKER_DIR": str(tmp_path / "broker"), "HOME": str(tmp_path)}
+        variables |= {
+            "BROKER_DIR": str(tmp_path / "broker"),
+            "HOME": str(tmp_path),
+            "CELERY_CONFIG_MODULE": "directory_config",
+        }
         command, folder = [sys.executable, *map(str, arguments)], Path(__file__).parent
         environment = variables_with(EXAMPLE, **variables)
         processes.append(subprocess.Popen(command, cwd=folder, env=environment, start_new_session=True))
@@ -157,20 +161,21 @@ async def test_the_tab_ends_with_the_last_attempt(start: Start, fragile_cluster:
         offline = await browser.read(Page(live.chat, live.answer_id), until="0.2")
         await until(lambda: len(live.values) == 3)
         order(folder, 1, "end")
-        order(folder, 0, {"killed child": "die", "retry": "fail", "killed leader": "end"}.get(fault, "run on"))
         if fault == "redelivery":
-            await browser.get(f"/again/{live.chat}/{live.answer_id}")
-        elif fault == "stop":
+            await browser.get("/again")
+        order(folder, 0, {"killed child": "die", "retry": "fail", "stop": "run on"}.get(fault, "end"))
+        if fault == "stop":
             assert await browser.stop(live)
         elif fault == "killed leader":
             leader.kill()
         await reading
-        last = 0 if fault in ("stop", "killed leader") else 1
+        last = 1 if fault in ("killed child", "retry") else 0
         for page in live, await browser.read(offline):
             assert page.values == [f"{last}.{i}" for i in range(len(live.values) if fault == "stop" else 30)], fault
             assert page.notes == ["reset"] * last + ["abort" if fault == "stop" else "finish"], fault
         assert await browser.history(live) == [str(folder), "".join(live.values)], fault
         await until(lambda: fault == "killed child" or (folder / "0.ended").exists())
+        assert len(list(folder.glob("*.began"))) == last + 1, fault  # noqa: ASYNC240
 
     async with AsyncExitStack() as stack:
         browsers = [await stack.enter_async_context(browser_for(address)) for address in addresses.values()]

@@ -14,9 +14,9 @@ from uuid import uuid4
 import django
 import pytest
 from asgiref.sync import sync_to_async
+from calls import Call
 from django.conf import settings
 from django.db import DatabaseError, connection, connections, models
-from jobs import reserve, write
 
 from mainstem import Chats, Mainstem, ModelRun, parts
 
@@ -70,7 +70,7 @@ async def answer(chats: Chats, work: Callable[[], Awaitable[object]]) -> None:
         yield "done"
 
     name = f"{PREFIX}-{uuid4()}"
-    task = asyncio.create_task(write(chats, name, await reserve(chats, name, "q", format="text"), model))
+    task = Call(await chats.answer(name, "q", model), "POST /").task
     await asyncio.wait_for(asyncio.shield(task), 60)
     assert parts.text_of((await chats.history(name)).messages[-1]) == "done", work.__name__
 

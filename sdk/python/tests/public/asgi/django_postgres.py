@@ -65,11 +65,12 @@ def write(name: str, model: Any) -> None:
     jobs.work(chats, name, "q", model)
 
 
-def async_write(name: str, model: Any) -> None:
+def async_answer(name: str, model: Any) -> None:
     async def main() -> None:
         async with mainstem.Mainstem(**CLIENT) as client:
             own = mainstem.Chats(client, **CHATS)
-            await jobs.write(own, name, await jobs.reserve(own, name, "q", format="text"), model)
+            response = await own.answer(name, "q", model)
+            await response({}, asyncio.Future, lambda _: asyncio.sleep(0))
 
     asyncio.run(main())
 
@@ -92,6 +93,6 @@ Seat.objects.bulk_create(Seat() for _ in range(3))
 connection.close()
 with blocking.Runs(chats, across_restart, folder=f"{PREFIX}-runs/", format="text", deadline_seconds=7200) as runs:
     check(answer, runs, ["3: 1 2 3"] * 20)
-for entrance in write, async_write:
+for entrance in write, async_answer:
     check(entrance, across_restart, ["3: 1 2 3"] * 20)
 check(answer, blocks_thread, ["met"] * 2)

@@ -57,13 +57,15 @@ const functions = {
   },
   erase: (folder) => mainstem.deletePrefix(folder, { erase: true, blockSeconds: 600 }),
   /** Starts an answer whose requests wait until the next call of release. */
-  async answerLate(prefix, request, events) {
+  answerLate(prefix, request, events) {
     const gate = new Promise((resolve) => (functions.release = resolve))
     const late = new Mainstem({ ...connection, fetch: (url, init) => gate.then(() => fetch(url, init)) })
     const chats = createChats(late, { prefix, waitUntil: (done) => work.push(done) })
-    await chats.answer({ ...request, id: "c" }, () => streamOf(events))
+    work.push(chats.answer({ ...request, id: "c" }, () => streamOf(events)))
   },
-  idle: () => Promise.all(work),
+  async idle() {
+    for (const done of work) await done
+  },
   /** Returns whether the request was accepted. An endless answer ends with a stop. */
   answer: (prefix, options, request, events, isEndless) =>
     chatsIn(prefix, options)
@@ -127,7 +129,7 @@ const functions = {
       const call = { type: "tool-input-available", toolCallId, toolName: "note", input: {} }
       return streamOf([{ type: "start" }, call, { type: "tool-output-available", toolCallId, output: run.data }], signal)
     }
-    continuing.runs = createRuns(chatsIn("unused/"), agent, { folder, deadlineSeconds: 7200 })
+    continuing.runs = createRuns(chatsIn("tests/"), agent, { folder, deadlineSeconds: 7200 })
     return continuing.runs.start()
   },
   async askRuns(prefix, message, data) {
@@ -146,7 +148,7 @@ const functions = {
   openTab(name, api, headers) {
     const calls = []
     const tools = { locate: (input) => (calls.push(input), "Oslo") }
-    const chat = new SharedChat({ id: "c", api, headers, tools, body: { tone: "dry" }, retrySeconds: 600 })
+    const chat = new SharedChat({ id: "c", user: null, api, headers, tools, body: { tone: "dry" }, retrySeconds: 600 })
     tabs.set(name, { chat, calls, close: chat.subscribe(() => {}) })
   },
   act: (name, action, ...args) => tabs.get(name).chat[action](...args),
@@ -159,7 +161,7 @@ const functions = {
   closeTabs: () => (tabs.forEach(({ close }) => close()), tabs.clear()),
 
   followList(api) {
-    sidebar.list = new ChatList({ api })
+    sidebar.list = new ChatList({ user: null, api })
     sidebar.close = sidebar.list.follow((state) => (sidebar.state = state))
   },
   changeList: (method, ...args) => sidebar.list[method](...args),

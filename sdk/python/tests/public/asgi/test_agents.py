@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from calls import Call
 from chats import chunks_in, summary
-from jobs import outlast, queued, reserve
+from jobs import outlast, queued, reserve, retried
 from scripted import Script, langchain_model, openai_model, pydantic_ai_model
 from workers import eventually
 
@@ -197,12 +197,14 @@ async def test_stop(open_page: Open, framework: str) -> None:
     asked = page.ask("use search")
     await eventually(lambda: "search Oslo" in page.script.effects)
     await page.stop_after("TOOL_CALL_END" if page.is_ag_ui else "tool-input-available")
-    await asked
-    await eventually(lambda: "search cancelled" in page.script.effects)
+    await eventually(lambda: asked.is_complete)
     assert [*(await page.chats.history(page.name)).outcomes.values()] == ["stopped"] * 2
-    interrupted = INTERRUPTED
-    assert await page.next_prompt() == ["user: hang", "assistant: Half", *SEARCH, interrupted]
-    assert len(page.script.prompts) == 3
+    assert await page.next_prompt() == ["user: hang", "assistant: Half", *SEARCH, INTERRUPTED]
+
+    # The tool outlasts the next answer. When it has finished, its agent does not call the model again.
+    page.script.gate.set()
+    await asked
+    assert (page.script.effects, len(page.script.prompts)) == (["model cancelled", "search Oslo"], 3)
 
 
 @pytest.mark.parametrize("framework", FRAMEWORKS)
@@ -325,7 +327,7 @@ graph = outer.add_edge(START, "inner").compile(InMemorySaver())
 """
     page = open_page("langgraph", lambda guide: guide + code)
     id = await reserve_approved_payment(page)
-    assert await outlast(page.chats, page.name, id, page.names["model"]) == [2]
+    assert await outlast(page.chats, page.name, id, retried(page.names["model"])) == [2]
     assert await page.texts() == ["use pay", "Wait. output-available It rains."]
 
 
@@ -395,9 +397,11 @@ async def test_openai_agents_keeps_a_finished_parallel_tool_at_a_stop(open_page:
     page.script.gate.clear()
     asked = page.ask("use search pay")
     await page.stop_after("receipt")
-    await asked
+    await eventually(lambda: asked.is_complete)
     assert (await page.next_prompt())[-2:] == [INTERRUPTED, "result: receipt"]
     assert sorted(seen) == ["end", "start", "start"]
+    page.script.gate.set()
+    await asked
 
 
 async def test_openai_agents_continues_an_approval_after_a_handoff(open_page: Open) -> None:

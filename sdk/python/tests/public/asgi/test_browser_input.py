@@ -327,7 +327,7 @@ async def test_stored_message_with_another_url_can_be_regenerated(client: Mainst
     assert (await app.ask([stored])).status == 400
     await app.chats.add_messages(app.name, [stored])
     await app.ask([stored], say("a"), trigger="regenerate-message")
-    assert app.answers[0].messages[0]["parts"] == [OMITTED]
+    assert app.answers[0].messages[0]["parts"] == [S3]  # The server has stored it, and the browser's copy is unused.
     assert (await app.chats.history(app.name)).messages[0] == stored
 
 

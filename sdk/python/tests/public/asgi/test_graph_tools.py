@@ -7,6 +7,7 @@ import uuid
 from typing import Annotated, Any
 
 import pytest
+from calls import Call
 from jobs import reserve, write
 
 from mainstem import Chats, Mainstem, parts
@@ -111,12 +112,15 @@ class Shop:
             builder = StateGraph(State).add_node("inner", builder.compile()).add_edge(START, "inner")
         return langgraph.stream(builder.compile(InMemorySaver()), run)
 
-    async def play(self, *, denied: tuple[int, ...] = ()) -> None:
+    async def play(self, *, denied: tuple[int, ...] = (), continues: bool = True) -> None:
         self.asked: list[int] = []
         question: Any = "Pay."
         for _ in range(8):
-            job = await reserve(self.chats, self.name, question, format="parts")
-            await write(self.chats, self.name, job, self.model)
+            if continues:
+                job = await reserve(self.chats, self.name, question, format="parts")
+                await write(self.chats, self.name, job, self.model)
+            else:
+                await Call(await self.chats.answer(self.name, question, self.model, format="parts"), "POST /")
             answer: Any = (await self.chats.history(self.name)).messages[-1]
             if not (requests := [part for part in answer["parts"] if part.get("state") == "approval-requested"]):
                 break
@@ -186,7 +190,8 @@ async def test_own_node_for_tools_gets_each_decision(client: Mainstem, order: st
 
     shop = Shop(client, [("pay", 90), ("pay", 40)])
     shop.own_node = node
-    await shop.play(denied=(40,))
+    # A run that continues stores each result at once, so the review would find no open call.
+    await shop.play(denied=(40,), continues=order != "review afterwards")
     if order == "review afterwards":
         assert shop.results == ["denied", "denied"]
     else:

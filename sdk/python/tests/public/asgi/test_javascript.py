@@ -163,7 +163,7 @@ def tool(kind: str, id: str, **fields: object) -> dict[str, object]:
 
 META = {"providerMetadata": {"p": {"a": 1}}}
 ALL_KINDS = [
-    {"type": "start", "messageMetadata": {"a": {"b": 1}}},
+    {"type": "start", "messageId": "a", "messageMetadata": {"a": {"b": 1}}},
     {"type": "start-step"},
     *({"type": f"reasoning-{step}", "id": "r", "delta": "hm", **META} for step in ("start", "delta", "delta", "end")),
     *say("text"),
@@ -224,7 +224,7 @@ async def test_history_and_reload_equal_the_tab_that_has_asked(js: JavaScript, c
 async def test_plain_tab_resumes_without_doubled_text(js: JavaScript, client: Mainstem, start: Start) -> None:
     app = Application(client)
     first, second = (start(app.worker(poll_seconds=0.5)) + "/chat" for _ in "ab")
-    app.scripts = [[{"type": "start"}, *unfinished("a", gate := asyncio.Event(), {**say("b")[1]})]]
+    app.scripts = [unfinished("a", gate := asyncio.Event(), {**say("b")[1]})]
     await js("open", "page", first, [])
     await js("begin", "page", "sendMessage", {"text": "q"})
     shown = await until_shown(js, "page", ["q", "a"])
@@ -321,8 +321,8 @@ async def test_erase_of_javascript_reaches_a_late_run(
     js: JavaScript, client: Mainstem, proxy: Proxy, connect: Connect, errors: list[Any], run: str
 ) -> None:
     app, end = Application(connect(proxy.url)), asyncio.Event()
-    app.owner += "é*(a@b)"
-    user, gate = path("users/{}/", app.owner), proxy.hold()
+    user, gate = path("users/{}/", f"{app.owner}é*(a@b)"), proxy.hold()
+    app.folder = f"{user}chats/"
     if run == "catches up":
         proxy.respond(507)
     if run == "is reserved":

@@ -89,7 +89,7 @@ async def test_runs_of_each_request_follow_their_folder_once(
 async def test_django_keeps_no_dead_connection(cluster: Cluster, name: str, tmp_path: Path, kind: str) -> None:
     process = await asyncio.create_subprocess_exec(
         *(sys.executable, Path(__file__).with_name("django_models.py"), tmp_path / "db", name, kind),
-        env=variables_with(DS_URL=",".join(cluster.urls), DS_TOKEN=cluster.api_key),
+        env=variables_with(Path(__file__).parents[1], DS_URL=",".join(cluster.urls), DS_TOKEN=cluster.api_key),
         stdout=asyncio.subprocess.PIPE,
     )
     try:
@@ -169,7 +169,7 @@ async def test_own_loop_finishes_its_tool_in_time_and_starts_no_other(
         try:
             for id in "ab":
                 started.append(id)
-                await (asyncio.Future() if is_slow else run.wait_for_stop())
+                await (gate.wait() if is_slow else run.wait_for_stop())
                 yield parts.ToolResult(id, "receipt")
         finally:
             ended.set()
@@ -180,10 +180,14 @@ async def test_own_loop_finishes_its_tool_in_time_and_starts_no_other(
 
     times.change(late_result=0.1 if is_slow else 100, late_end=100)
     chats, started, results, ended = Chats(client, lease_seconds=3600), [], [], asyncio.Event()
+    gate = asyncio.Event()
     first = Call(await chats.answer(name, "q", model, format="parts"), "POST /")
     await eventually(lambda: started)
     await chats.stop(name)
-    await first
-    await ended.wait()
+    await eventually(lambda: first.is_complete)
     await Call(await chats.answer(name, "next", later, format="parts"), "POST /")
+    assert not (is_slow and ended.is_set())
+    gate.set()
+    await first
+    assert ended.is_set()
     assert (started, [UNKNOWN in one for one in results]) == (["a"], [is_slow, True])

@@ -277,7 +277,7 @@ async def test_only_the_run_that_crashes_alone_fails(site: Site, errors: list[lo
 
 async def question_with_file(site: Site) -> dict[str, Any]:
     question = message("q")
-    question["parts"].append(await site.chats.add_file(site.name, b"image", "image/png"))
+    question["parts"].append(await site.chats.add_file(site.name, b"\x89PNG\r\n\x1a\n", "image/png"))
     return question
 
 
