@@ -91,8 +91,11 @@ class Resumable:
         self._routes = re.compile(f"({'|'.join(routes)})(?:/({_ID})/stream|/)?")
         self._mainstem, self._owner, self._prefix, self._replay_ended = mainstem, owner, prefix, replay_ended
         self._ttl_seconds, self._lease_seconds = ttl_seconds, lease_seconds
+        self._orphans: set[asyncio.Task[None]] = set()  # The routes that have outlived their requests.
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] == "lifespan":
+            return await self.app(scope, lambda: self._receive_lifespan(receive), send)
         target, root = scope.get("path", ""), scope.get("root_path", "")
         match = self._routes.fullmatch(target.removeprefix(root) if target.startswith(f"{root}/") else target)
         if not match or scope.get("method") not in ("GET", "DELETE" if match[2] else "POST"):
@@ -121,11 +124,19 @@ class Resumable:
         name = f"{folder.replace('{owner}', path('{}', owner))}{id}/response"
         if body:
             answer = _Answer(lambda head: self._create(name, head), id, body, receive, send)
-            # Some servers cancel a request whose client has left.
-            return await asyncio.shield(keep(asyncio.create_task(answer.run(self.app, scope))))
+            return await answer.serve(self.app, scope, self._orphans)
         if scope["method"] == "DELETE":
             return await self._stop(name, send)
         return await _until_disconnect(self._resume(name, id, last, send), receive)
+
+    # The cleanup of a route may need what the application closes at its end.
+    async def _receive_lifespan(self, receive: Receive) -> Message:
+        message = await receive()
+        if message["type"] == "lifespan.shutdown" and self._orphans:
+            for route in self._orphans:
+                route.cancel()
+            await asyncio.wait(self._orphans, timeout=_times.END_SECONDS)
+        return message
 
     async def _create(self, name: str, head: bytes) -> InnerWriter:
         """Replaces the earlier answer. Of two concurrent requests, the one that comes last remains."""
@@ -213,9 +224,28 @@ class _Answer:
         self._has_body = True
         self._client: _Client | None = None
         self._writer: InnerWriter | None = None
+        self._starter: asyncio.Task[Any] | None = None
         self._ended = asyncio.Event()
 
-    async def run(self, app: App, scope: Scope) -> None:
+    async def serve(self, app: App, scope: Scope, orphans: set[asyncio.Task[None]]) -> None:
+        """Some servers cancel a request whose client has left. Only a timeout or a shutdown must reach the route."""
+        leaving = None if self._body[-1].get("more_body", "error" in self._body[-1]) else _disconnect_of(self._receive)
+        running = asyncio.create_task(self._run(app, scope))
+        try:
+            await asyncio.shield(running)
+        except asyncio.CancelledError as cancellation:
+            if leaving and leaving.done() and "shutdown" not in str(cancellation):  # uvicorn states its reason.
+                orphans.add(running)
+                running.add_done_callback(orphans.discard)
+            else:
+                running.cancel(*cancellation.args)
+                await asyncio.wait([running])
+            raise
+        finally:
+            if leaving:
+                leaving.cancel()
+
+    async def _run(self, app: App, scope: Scope) -> None:
         # A resuming client may accept another encoding. From ASGI 2.4 on, frameworks do not wait for a disconnect.
         headers = [header for header in scope["headers"] if header[0] != b"accept-encoding"]
         asgi = {**scope.get("asgi", {}), "spec_version": "2.3"}
@@ -251,6 +281,7 @@ class _Answer:
         if self._ended.is_set():
             await self._end("stopped")
         elif message["type"] == "http.response.start":
+            self._starter = asyncio.current_task()
             await self._begin(message)
         elif not self._client:
             await self._send(message)
@@ -260,7 +291,8 @@ class _Answer:
             if is_last:
                 # FastAPI also ends the body of a generator that has failed, but then cancels this call.
                 await asyncio.sleep(_times.LAST_SEND_SECONDS)
-                await self._end(None)
+                # At a shutdown, sse-starlette cancels the task that sends the answer, and ends the body in another.
+                await self._end("incomplete" if self._starter and self._starter.cancelled() else None)
         if is_last:
             self._ended.set()
         await asyncio.sleep(0)
@@ -410,12 +442,16 @@ def _id_in(body: list[Message]) -> str | None:
     return None
 
 
-async def _until_disconnect(work: Awaitable[None], receive: Receive) -> None:
+def _disconnect_of(receive: Receive) -> asyncio.Task[None]:
     async def listen() -> None:
         while (await receive())["type"] != "http.disconnect":  # noqa: ASYNC110
             await asyncio.sleep(0)
 
-    tasks = [asyncio.ensure_future(work), asyncio.create_task(listen())]
+    return asyncio.create_task(listen())
+
+
+async def _until_disconnect(work: Awaitable[None], receive: Receive) -> None:
+    tasks = [asyncio.ensure_future(work), _disconnect_of(receive)]
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         done.pop().result()

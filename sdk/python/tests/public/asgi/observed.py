@@ -185,7 +185,7 @@ def build(is_wrapped: Any) -> Any:
             paths=["/starlette", "/fastapi", "/sse-starlette", "/wsgi/chat", "/django/chat"],
             owner=lambda scope: current_user(Request(scope)),
             prefix=os.environ["PREFIX"],
-            lease_seconds=3600,
+            lease_seconds=int(os.environ["LEASE_SECONDS"]),
         )
     app.add_middleware(outer)
     return app

@@ -108,6 +108,8 @@ async def server(request: pytest.FixtureRequest, cluster: Cluster, tmp_path: Pat
     host, port = address.split(":")
     flags = SERVERS[request.param].format(host=host, port=port).split()
     variables = {"DS_URL": ",".join(cluster.urls), "DS_TOKEN": cluster.api_key, "PREFIX": prefix, "NOTES": file}
+    # Granian kills its worker, so only the lease can end its answers.
+    variables["LEASE_SECONDS"] = "15" if request.param == "granian" else "3600"
     process = subprocess.Popen(  # noqa: ASYNC220
         [sys.executable, "-m", request.param, *flags, "observed:app"],
         cwd=Path(__file__).parent,
@@ -168,6 +170,9 @@ async def test_middleware_changes_nothing_else(server: Server, client: Mainstem)
             # FastAPI starts the generator while the headers wait for the store, so the status can still be 500.
             assert wrapped[0]["status"] == 500 or wrapped[0]["is broken"]
             alone, wrapped = (sorted((n for n in notes if n[1] != "start"), key=str) for _, notes in (alone, wrapped))
+        if "X-Timeout" in scenario.headers:
+            # Alone, the response has no last event, which uvicorn logs.
+            alone = alone[0], [note for note in alone[1] if note[:2] != ["log", "uvicorn.error"]]
         if "X-User" in scenario.headers:
             # The middleware itself responds to an exception of `owner`.
             assert (b"Sign in again." in wrapped[0]["body"], "www-authenticate" in wrapped[0]["headers"]) == (
@@ -177,6 +182,7 @@ async def test_middleware_changes_nothing_else(server: Server, client: Mainstem)
             alone, wrapped = ((response["status"], notes) for response, notes in (alone, wrapped))
         if alone != wrapped:
             differences.append(f"{scenario.target} {scenario.headers}\n  alone   {alone}\n  wrapped {wrapped}")
+    clients["alone-deploysse"]["is broken"] = True  # sse-starlette alone can hide the shutdown from its client.
     for name in "deploysta", "deploysse":
         alone, wrapped = ((clients[f"{kind}-{name}"], server.notes(f"{kind}-{name}")) for kind in KINDS)
         if alone != wrapped:
