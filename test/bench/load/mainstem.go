@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -44,19 +45,33 @@ func (c mainstemClient) append(ctx context.Context, stream int, message []byte) 
 	return err
 }
 
+// follow reconnects, because a node ends each response after a minute.
 func (c mainstemClient) follow(ctx context.Context, stream int, got func([]byte)) error {
-	res, err := c.open(c.newRequest(ctx, http.MethodGet, c.urlOf(stream)+"?offset=-1&live=sse", nil))
+	control := struct{ StreamNextOffset string }{"-1"}
+	connect := func() (*http.Response, error) {
+		return c.open(c.newRequest(ctx, http.MethodGet, c.urlOf(stream)+"?live=sse&offset="+control.StreamNextOffset, nil))
+	}
+	res, err := connect()
 	if err != nil {
 		return err
 	}
 	go func() {
-		defer res.Body.Close()
-		lines := bufio.NewScanner(res.Body)
-		lines.Buffer(nil, 16<<20)
-		for lines.Scan() {
-			got(lines.Bytes())
+		var err error
+		for err == nil {
+			lines, last := bufio.NewScanner(res.Body), []byte("{}")
+			lines.Buffer(nil, 16<<20)
+			for lines.Scan() {
+				if string(lines.Bytes()) == "event: control" && lines.Scan() {
+					last = append(last[:0], bytes.TrimPrefix(lines.Bytes(), []byte("data:"))...)
+				} else {
+					got(lines.Bytes())
+				}
+			}
+			if err = errors.Join(lines.Err(), res.Body.Close(), json.Unmarshal(last, &control)); err == nil {
+				res, err = connect()
+			}
 		}
-		log.Printf("the live read of stream %d has ended: %v", stream, lines.Err())
+		log.Printf("the live read of stream %d has ended: %v", stream, err)
 	}()
 	return nil
 }
