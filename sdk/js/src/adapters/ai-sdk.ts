@@ -7,6 +7,7 @@ import { checkCovered, markProtected, reportingWrapper } from "../chats/attempts
 import type { Outcome } from "../chats/format/entries.ts"
 import { areTexts } from "../chats/format/fields.ts"
 import { partOf, referToFiles } from "../chats/format/file-parts.ts"
+import { readableMessage } from "../chats/format/input/readable.ts"
 import { type ChatsOptions, checkOptions, checkPollSeconds, type Overlap } from "../chats/format/options.ts"
 import type { ChatBody, ChatRequest } from "../chats/format/request.ts"
 import { pageBytesOf } from "../chats/format/sizes.ts"
@@ -313,7 +314,7 @@ export interface Chats {
    */
   readFile: (chatId: string, url: string) => Promise<Blob | undefined>
   /**
-   * Returns the same messages with data URLs in place of the references, within
+   * Returns messages with their files as a model gets them, within
    * [`maxContextFileBytes`](#createchats). Use it before you pass a history to a model yourself. It
    * also omits [what no model gets](chat-routes.md#user-message-parts). The messages that
    * `generate` gets already have their files.
@@ -610,7 +611,7 @@ function fileMethods(scope: ChatScope) {
     readFile: guarded(options, async (chatId: string, url: string) => filesOfChat(chatId).read(url)),
     inlineFiles: guarded(options, async (chatId: string, messages: UIMessage[]) => {
       if (!areMessages(messages)) throw new InvalidRequestError("The messages are invalid. Pass those of history.")
-      return filesOfChat(chatId).inline(messages)
+      return (await filesOfChat(chatId).inline(messages)).map((one) => readableMessage(one, options))
     }) as Chats["inlineFiles"],
   }
 }
