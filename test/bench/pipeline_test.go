@@ -31,7 +31,8 @@ every message once and in order.
 - **NATS** has no credentials, and remembers an ID for 15 s. Each worker has a durable, replicated pull consumer for its third of the subjects,
   because workers that share one would lose the order.
 - With **a stream per order,** a new stream replaces each one after five messages.
-- With **shared connections,** the writers use six instead of one each. Those of Mainstem send [batched appends](http-api.md#batched-appends).`
+- With **shared connections,** the writers use six instead of one each. Those of Mainstem send
+  [batched appends](http-api.md#append-to-many-streams).`
 
 const (
 	everythingOn      = "everything on"
