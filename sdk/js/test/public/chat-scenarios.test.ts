@@ -239,9 +239,10 @@ async function runReads(t: TestContext, reads: Read[]): Promise<void> {
   }
 }
 
-describe("the scenarios of chats", { concurrency: true, timeout }, () => {
+// Each scenario has its own limit, because all of them together need many seconds of CPU time.
+describe("the scenarios of chats", { concurrency: 8 }, () => {
   for (const [title, scenario] of scenarios.filter(([, { steps }]) => !steps[0]!.read)) {
-    it(title, async (t) => {
+    it(title, { timeout }, async (t) => {
       const stage = new Stage(scenario.options)
       t.after(() => stage.close())
       await stage.load(scenario)
