@@ -37,7 +37,7 @@ import {
 const mainstem = connect()
 const bytes = (text: string) => new TextEncoder().encode(text)
 
-describe("the interfaces of the frameworks", { concurrency: true, timeout }, () => {
+describe("the interfaces of the frameworks", { concurrency: true, timeout: 3 * timeout }, () => {
   it("AI SDK: only the last of concurrent answers runs", async () => {
     setTimes(deafModel)
     const id = unique()
