@@ -76,10 +76,9 @@ func (c *copier) check(ctx context.Context, each originals) error {
 		})
 	}))
 	if err == nil && needsComparison.Load() {
-		err = c.compare(ctx, each)
-	}
-	if err == nil {
-		err = c.guard.checkComplete(ctx, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return c.found[name] != complete }))
+		if err = c.compare(ctx, each); err == nil {
+			err = c.guard.checkComplete(ctx, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return c.found[name] != complete }))
+		}
 	}
 	if err != nil {
 		return err

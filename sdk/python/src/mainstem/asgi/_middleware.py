@@ -229,7 +229,8 @@ class _Answer:
 
     async def serve(self, app: App, scope: Scope, orphans: set[asyncio.Task[None]]) -> None:
         """Some servers cancel a request whose client has left. Only a timeout or a shutdown must reach the route."""
-        leaving = None if self._body[-1].get("more_body", "error" in self._body[-1]) else _disconnect_of(self._receive)
+        is_read = not (self._body[-1].get("more_body") or "error" in self._body[-1])
+        leaving = _disconnect_of(self._receive) if is_read else None  # It would take the rest of the body.
         running = asyncio.create_task(self._run(app, scope))
         try:
             await asyncio.shield(running)

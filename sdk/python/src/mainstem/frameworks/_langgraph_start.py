@@ -118,9 +118,13 @@ class Starter:
                 self._history.forget_results(self._answer.open)
                 return start
         start = await self._begin(state)
-        if isinstance(saver, BaseCheckpointSaver) and (self._decisions or is_later):
-            await saver.adelete_thread(self._config["configurable"]["thread_id"])
+        if self._decisions or is_later:
+            await self._delete_thread()
         return start
+
+    async def _delete_thread(self) -> None:
+        if isinstance(saver := self._graph.checkpointer, BaseCheckpointSaver):
+            await saver.adelete_thread(self._config["configurable"]["thread_id"])
 
     async def without_repetition(self, start: Start) -> Start | None:
         """A node that chooses its successor with a `Command` has no edge, so the graph ends after its response."""
@@ -131,8 +135,7 @@ class Starter:
             raise InvalidRequestError("The graph lacks the interrupt. Give it a checkpointer that all servers share.")
         answer.open = {}
         # The thread has the repeated response, so the model would get its calls twice.
-        if isinstance(saver := self._graph.checkpointer, BaseCheckpointSaver):
-            await saver.adelete_thread(self._config["configurable"]["thread_id"])
+        await self._delete_thread()
         await self._history.load(self._run.messages)
         input = {**start.input, "messages": self._history.input()}
         return Start(self._graph, input, [parts.ToolError(id, INTERRUPTED_TEXT) for id in ids])
