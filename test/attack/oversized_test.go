@@ -59,7 +59,7 @@ func TestASmallNodeRefusesOversizedRequests(t *testing.T) {
 		{"PUT", "/v1/stream/new", key, `[`, `{},`, `}`},
 		{"POST", "/v1/cluster/backup?base_cluster=c&base_index=1", key, `[`, `{},`, `{}]`},
 	}
-	for _, action := range []string{"ack", "release"} { // A callback has the parser of an ack.
+	for _, action := range []string{"ack", "release", "callback"} {
 		routes = append(routes, route{"POST", group + "/" + action, claim.Token, `{"acks":[`, `{},`, `{}]}`})
 	}
 	for _, action := range []string{"streams", "claim", "skip", "rewind", "webhook", "lease", "pause", "resume"} {
