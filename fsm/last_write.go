@@ -41,6 +41,7 @@ func (t *transaction) setLastRecord(w stream.Write, start uint64) {
 	for _, changed := range t.previous {
 		if s := changed.stream; s.current != nil && s.current.Incarnation == w.Incarnation {
 			s.lastRecord = lastRecord{w.Incarnation, start, w.Append.At}
+			t.streams.noteAppend(s, &w, start)
 		}
 	}
 }

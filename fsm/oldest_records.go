@@ -13,7 +13,7 @@ const (
 	oldestBytesMax   = 1 << 20
 )
 
-// oldestRecords caches the first committed records of a stream during one trim. It changes no result.
+// oldestRecords caches the first records of a stream during one trim. It changes no result.
 //
 // A range seek decompresses a block in every table that overlaps the stream. But each record begins where the previous
 // one ends, so the few that retention usually removes can be read by their exact keys, which use the Bloom filters.
@@ -22,13 +22,17 @@ type oldestRecords struct {
 	appends []stream.AppendBounds // with adjusted times
 }
 
-// readOldest fills t.oldest, up to the first record that the retention of s keeps. s can be nil.
-func (t *transaction) readOldest(s *stream.State) {
+// readOldest fills t.oldest, at least up to the first record that the retention of a stream keeps.
+func (t *transaction) readOldest(name stream.Name) {
+	s := t.Stream(name)
 	if s == nil || s.Retention.IsNone() {
 		return
 	}
 	o, from := &t.oldest, s.Unfreed().From
 	o.Span = stream.Span{Incarnation: s.Incarnation, From: from, To: from}
+	if t.recallOldest(t.streams.get(name).recent) {
+		return
+	}
 	must(t.engine.ReadHeaders(func(h storage.Headers) error {
 		for o.To < s.End && len(o.Starts) < oldestRecordsMax && o.Len() < oldestBytesMax {
 			r, ok, err := h.At(s.Incarnation, o.To)

@@ -175,7 +175,7 @@ func (t *transaction) execute(c stream.Command) (stream.Result, error) {
 func (t *transaction) executeStream(c stream.Command) stream.Result {
 	t.change.Reset()
 	if c, ok := c.(stream.Trim); ok {
-		t.readOldest(t.Stream(c.Name))
+		t.readOldest(c.Name)
 		defer t.oldest.reset()
 	}
 	result := stream.Decide(t, t.globals.Now, c, &t.change)
@@ -308,8 +308,10 @@ func (t *transaction) setStream(c *stream.StreamChange) (s *cachedStream, previo
 		s.dirty, s.growth.from = true, previous
 		t.dirty = append(t.dirty, s)
 	}
-	s.current = nil
-	if !c.Removed {
+	if c.Removed {
+		s.current = nil
+		t.streams.forgetAppends(s)
+	} else {
 		next := c.State
 		s.current = &next
 	}

@@ -20,6 +20,7 @@ type cachedStream struct {
 	toStore        *stream.State // the state after the last entry that changed more than the end
 	erases         uint64        // value of writerCache.erases that current reflects
 	links          *linkCache    // links of subscriptions; nil until they are needed
+	recent         *recentAppends
 
 	written   bool                    // had an append since it entered its queue in the cache
 	producers []stream.ProducerChange // the last new ones among those that appended, with their current states
@@ -82,6 +83,8 @@ type writerCache struct {
 	idle, active []*cachedStream // oldest first
 	last         *cachedStream   // result of the last get; nil after evict
 	erases       uint64          // number of erases since the cache was created
+
+	recentAppends int // the room that all streams use for them
 }
 
 func newWriterCache(engine *storage.Engine, max int) *writerCache {
@@ -125,6 +128,7 @@ func (c *writerCache) shorten(queue *[]*cachedStream, length int) {
 		if s.written {
 			s.written, c.active = false, append(c.active, s)
 		} else {
+			c.forgetAppends(s)
 			delete(c.byName, s.name)
 		}
 	}

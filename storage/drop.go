@@ -57,7 +57,7 @@ func (b *Batch) FreeRecords(incarnation, from, to uint64) error {
 	return nil
 }
 
-// RecordRun lists all committed records of a span.
+// RecordRun lists all records of a span.
 type RecordRun struct {
 	stream.Span
 	Starts        []uint64

@@ -32,7 +32,8 @@ type Options struct {
 
 	IsStopped bool // New starts no node, so that a test can prepare their directories.
 
-	// ChecksTails compares the tail notes with the records at each start, and after each received snapshot.
+	// ChecksTails compares the tail notes with the records at each start, and after each received snapshot. Before
+	// each own snapshot, it does the same for the appends that trims take from the memory.
 	ChecksTails bool
 	// With DeleteRetention, state streams are compacted without a minimum age.
 	DeleteRetention time.Duration
@@ -61,14 +62,15 @@ type Cluster struct {
 	Net *clustertest.Network
 	IDs []string // of all nodes, running or not
 
-	t        testing.TB
-	opts     Options
-	gossip   *clustertest.Gossip
-	restored atomic.Int64 // number of databases that were replaced by a snapshot
-	disks    map[string]*disk
-	clocks   map[string]*Clock
-	moved    map[string]string   // peer addresses that differ from the default, by ID
-	link     clustertest.Quality // of all links without a fault
+	t              testing.TB
+	opts           Options
+	gossip         *clustertest.Gossip
+	restored       atomic.Int64 // number of databases that were replaced by a snapshot
+	checkedAppends atomic.Int64 // see parts.checkAppends
+	disks          map[string]*disk
+	clocks         map[string]*Clock
+	moved          map[string]string   // peer addresses that differ from the default, by ID
+	link           clustertest.Quality // of all links without a fault
 
 	mu    sync.Mutex // guards the fields below
 	rng   *rand.Rand
@@ -124,7 +126,7 @@ func (c *Cluster) Start(id string) *Node {
 func (c *Cluster) TryStart(id string) (*Node, error) {
 	n, err := openNode(parts{
 		id: id, clock: c.clocks[id], addr: c.addr(id), host: newHost(c.Net.HostAt(id, c.addr(id))), disco: c.gossip.Node(id),
-		disk: c.disks[id], opts: &c.opts, members: c.IDs, restored: &c.restored,
+		disk: c.disks[id], opts: &c.opts, members: c.IDs, restored: &c.restored, checkedAppends: &c.checkedAppends,
 		fatal: func(err error) { c.t.Errorf("fatal error of %s: %v", id, err) },
 	})
 	if err != nil {

@@ -11,11 +11,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"mainstem/cluster"
 	"mainstem/cluster/clustertest"
 	"mainstem/cluster/consensus"
+	"mainstem/fsm"
 	"mainstem/httpapi"
 	"mainstem/httpapi/adminapi"
 	"mainstem/node"
@@ -66,7 +68,8 @@ type parts struct {
 	members []string
 	fatal   func(error) // called after a fatal error, whose goroutine then ends
 
-	restored *atomic.Int64 // counts databases that were replaced by a snapshot
+	restored       *atomic.Int64 // counts databases that were replaced by a snapshot
+	checkedAppends *atomic.Int64
 }
 
 // openNode starts a node with the data on its disk.
@@ -153,7 +156,8 @@ func (i interceptor) Stores(s cluster.Stores) cluster.Stores {
 }
 
 func (i interceptor) Machine(m cluster.Machine) cluster.Machine {
-	m = countingMachine{m, i.restored, i.node}
+	machine := m.(*fsm.Machine)
+	m = countingMachine{m, i.restored, i.node, func() { i.checkAppends(machine) }}
 	if i.opts.Machine != nil {
 		m = i.opts.Machine(i.node, m)
 	}
@@ -228,11 +232,18 @@ func (n *Node) beginRequest() bool {
 	return true
 }
 
-// countingMachine counts and checks the restored snapshots.
+// countingMachine counts the restored snapshots, and checks what the machine caches.
 type countingMachine struct {
 	cluster.Machine
-	restored *atomic.Int64
-	node     *Node
+	restored     *atomic.Int64
+	node         *Node
+	checkAppends func()
+}
+
+// Snapshot implements raft.FSM.
+func (w countingMachine) Snapshot() (raft.FSMSnapshot, error) {
+	w.checkAppends()
+	return w.Machine.Snapshot()
 }
 
 // Restore implements raft.FSM.

@@ -58,6 +58,9 @@ func scenario(t *testing.T, seed uint64, duration time.Duration, change func(*Op
 		maps.Copy(faults, finishGroup(group, h))
 		RunTrials(c, h, seed)
 		faults["snapshots restored"] = int(c.restored.Load())
+		if opts.ChecksTails && c.checkedAppends.Load() == 0 {
+			h.Errorf("no cached append was compared with its record")
+		}
 		if opts.Tier != nil {
 			maps.Copy(faults, store.faultCounts())
 			if err := store.settle(c); err != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"mainstem/fsm"
 	"mainstem/storage"
 	"mainstem/stream"
 )
@@ -47,5 +48,16 @@ func (p parts) checkTails(e *storage.Engine, when string) {
 	}
 	if err := compareTails(e); err != nil {
 		p.fatal(fmt.Errorf("%s: %w", when, err))
+	}
+}
+
+// checkAppends is checkTails for the appends that trims take from the memory.
+func (p parts) checkAppends(m *fsm.Machine) {
+	if !p.opts.ChecksTails {
+		return
+	}
+	count, err := m.CheckRecentAppends()
+	if p.checkedAppends.Add(int64(count)); err != nil {
+		p.fatal(err)
 	}
 }
