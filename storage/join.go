@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -70,7 +69,7 @@ func (l layout) longestRun(tables []tableRange) (longest run, length int) {
 	for i, last := range tables {
 		keys := l.aligned(first.union(last.keyRange))
 		cost := l.cost(keys)
-		if cost > costMax || sideOfRecords(first.from) != sideOfRecords(last.from) {
+		if cost > costMax || firstAfter(fixedCuts, first.from) != firstAfter(fixedCuts, last.from) {
 			break
 		}
 		tiny += last.tinyTables
@@ -80,6 +79,3 @@ func (l layout) longestRun(tables []tableRange) (longest run, length int) {
 	}
 	return longest, length
 }
-
-// sideOfRecords is 0 for the key of a record. No table has keys of two sides; see layout.cellEnds.
-func sideOfRecords(key []byte) int { return bytes.Compare(key[:1], []byte{prefixData}) }

@@ -108,10 +108,17 @@ func overlapping(level []tableRange, r keyRange) []tableRange {
 	return level[:sort.Search(len(level), func(i int) bool { return bytes.Compare(level[i].from, r.to) >= 0 })]
 }
 
-// cellEnds returns keys that no table of the two upper levels spans. The records are apart from all other keys,
-// because each flush would otherwise have a table from its last record to the states. So are the fillers, which are excised.
+// fixedCuts are sorted keys that no table spans.
+//
+//   - The records are apart from all other keys, because each flush would otherwise have a table from its last record to the states.
+//   - Queues and time indexes are mostly tombstones, for which Pebble compacts their cell after each flush. Links, message
+//     IDs and states are therefore apart from them.
+//   - The fillers are excised.
+var fixedCuts = [][]byte{{prefixData}, RecordsEnd(), {prefixTrim}, {prefixTier}, {prefixFiller}}
+
+// cellEnds returns keys that no table of the two upper levels spans.
 func (l layout) cellEnds() [][]byte {
-	ends, top := [][]byte{{prefixData}, RecordsEnd(), {prefixFiller}}, l[0]
+	ends, top := slices.Clone(fixedCuts), l[0]
 	var total, size int64
 	for _, r := range top {
 		total += r.bytes
