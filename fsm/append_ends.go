@@ -33,7 +33,7 @@ func (d *dataReader) eachAppendEnd(
 		if pos >= chunk.Next.Pos {
 			return nil
 		}
-		reader := chunkReader{state: s, blocks: v.blocks, pos: pos, limit: int(chunk.Next.Pos - pos)}
+		reader := chunkReader{state: s, blocks: v.blocks, pos: pos, readRequest: readRequest{limit: int(chunk.Next.Pos - pos)}}
 		reader.visit = func(end uint64) {
 			pos = end // to continue here if the rest is missing
 			visit(s.OffsetAt(end))

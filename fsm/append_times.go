@@ -5,9 +5,8 @@ import "mainstem/stream"
 // timeLookupsMax is the number of records that AppendTimes finds by their keys. A range seek costs about as much.
 const timeLookupsMax = 8
 
-// AppendTimes visits the appends that contain the next count messages after an offset. before is the number of messages between
-// the offset and the append. visit can start again with 0. The errors are those of Resolve.
-func (m *Machine) AppendTimes(name stream.Name, from stream.Offset, count uint64, visit func(before uint64, at stream.Time)) error {
+// AppendTimes visits the appends that contain the next count messages after an offset. The errors are those of Resolve.
+func (m *Machine) AppendTimes(name stream.Name, from stream.Offset, count uint64, visit stream.TimeVisitor) error {
 	return m.search(name, func(q *search) error {
 		pos, err := startPosition(q.State, stream.FromOffset(from))
 		if a, ok := q.probes.find(q.State, pos); ok && err == nil && a.Start == pos && count <= a.messages { // see appendAt

@@ -26,15 +26,14 @@ func (p *chunkBuffers) poolFor(n int) *sync.Pool { return &p[bits.Len(uint(n-1))
 // chunkReader reads the data of one chunk. It uses the blocks in memory where possible, and the
 // database for the rest.
 type chunkReader struct {
-	state  *stream.State
-	blocks []*block
-	pools  *chunkBuffers
-	memory stream.Memory
-	pos    uint64
-	limit  int
-	body   [][]byte         // each element holds complete appends
-	visit  func(end uint64) // if set, called with the end of each append instead of filling body
-	err    error
+	readRequest // limit is the rest of it
+	state       *stream.State
+	blocks      []*block
+	pools       *chunkBuffers
+	pos         uint64
+	body        [][]byte         // each element holds complete appends
+	visit       func(end uint64) // if set, called with the end of each append instead of filling body
+	err         error
 
 	name     stream.Name // of the stream; only needed without visit
 	hasZeros bool        // a stored record had an append with only zeros
@@ -166,11 +165,25 @@ func (c *chunkReader) visitEnds(r *stream.Record, cut uint64) {
 
 func (c *chunkReader) advance(r *stream.Record, cut, end uint64) (more bool) {
 	if c.state.NextIndex.IsSet() {
+		if c.visitTime != nil {
+			c.visitTimes(r, cut)
+		}
 		c.numbers.add(r, c.pos, cut)
 	}
 	c.limit -= int(cut - c.pos)
 	c.pos = cut
 	return c.limit > 0 && cut == min(r.End(), end)
+}
+
+func (c *chunkReader) visitTimes(r *stream.Record, cut uint64) {
+	before := c.numbers.messages
+	r.EachAppendCount(func(a stream.AppendBounds, messages uint64) bool {
+		if a.Start >= c.pos {
+			c.visitTime(before, a.At)
+			before += messages
+		}
+		return a.End < cut
+	})
 }
 
 // addArchived leaves a gap in the chunk for the data up to cut.

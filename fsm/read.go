@@ -36,12 +36,24 @@ func (m *Machine) Read(name stream.Name, from stream.From, limit int) (stream.Ch
 // ReadWithin is like Read, but reserves memory before it copies data. It returns stream.ErrNoMemory
 // if that fails. It reserves nothing for data that readers share.
 func (m *Machine) ReadWithin(name stream.Name, from stream.From, limit int, memory stream.Memory) (stream.Chunk, error) {
+	return m.ReadWithTimes(name, from, limit, memory, nil)
+}
+
+// ReadWithTimes is like ReadWithin, and visits the appends of the chunk as AppendTimes does, unless the chunk comes from a cache.
+func (m *Machine) ReadWithTimes(
+	name stream.Name, from stream.From, limit int, memory stream.Memory, visit stream.TimeVisitor,
+) (chunk stream.Chunk, err error) {
 	v, err := m.cache.lookup(name)
-	if err != nil {
-		return stream.Chunk{}, m.reportCorruption(err)
+	if err == nil {
+		chunk, err = m.readWithReload(name, v, from, &readRequest{limit, memory, visit})
 	}
-	chunk, err := m.readWithReload(name, v, from, limit, memory)
 	return chunk, m.reportCorruption(err)
+}
+
+type readRequest struct {
+	limit     int
+	memory    stream.Memory
+	visitTime stream.TimeVisitor // can be nil
 }
 
 // Watch returns a function that reads a stream repeatedly. read is like Read, but gets the newest
@@ -58,7 +70,7 @@ func (m *Machine) Watch(name stream.Name) (
 		if err != nil {
 			return stream.Chunk{}, nil, m.reportCorruption(err)
 		}
-		chunk, err := m.readWithReload(name, v, from, limit, anyMemory{})
+		chunk, err := m.readWithReload(name, v, from, &readRequest{limit: limit, memory: anyMemory{}})
 		return chunk, v.changed, m.reportCorruption(err)
 	}
 	return read, func() { m.cache.unwatch(name) }
@@ -77,11 +89,9 @@ type dataReader struct {
 	buffers chunkBuffers
 }
 
-func (d *dataReader) readWithReload(
-	name stream.Name, v publishedStream, from stream.From, limit int, memory stream.Memory,
-) (stream.Chunk, error) {
+func (d *dataReader) readWithReload(name stream.Name, v publishedStream, from stream.From, q *readRequest) (stream.Chunk, error) {
 	for {
-		chunk, err := d.readState(name, &v, from, limit, memory)
+		chunk, err := d.readState(name, &v, from, q)
 		if s := v.state; s != nil && len(s.Inherited) > 0 {
 			// An erase during the read can have replaced a copy with zeros. It sets its mark before.
 			if v.state = s.SkipErased(d.cache.engine.ErasedTo); v.state != s {
@@ -121,9 +131,7 @@ func checkReadable(s *stream.State) error {
 	return nil
 }
 
-func (d *dataReader) readState(
-	name stream.Name, v *publishedStream, from stream.From, limit int, memory stream.Memory,
-) (stream.Chunk, error) {
+func (d *dataReader) readState(name stream.Name, v *publishedStream, from stream.From, q *readRequest) (stream.Chunk, error) {
 	if err := checkReadable(v.state); err != nil {
 		return stream.Chunk{}, err
 	}
@@ -131,31 +139,27 @@ func (d *dataReader) readState(
 	if err != nil {
 		return stream.Chunk{}, err
 	}
-	chunk, err := d.readFrom(name, v, from, limit, memory)
+	chunk, err := d.readFrom(name, v, from, q)
 	if _, named := from.Offset(); named && err == errInsideAppend {
-		return d.readFrom(name, v, decrement(from), limit, memory)
+		return d.readFrom(name, v, decrement(from), q)
 	}
 	return chunk, err
 }
 
-func (d *dataReader) readFrom(
-	name stream.Name, v *publishedStream, from stream.From, limit int, memory stream.Memory,
-) (stream.Chunk, error) {
+func (d *dataReader) readFrom(name stream.Name, v *publishedStream, from stream.From, q *readRequest) (stream.Chunk, error) {
 	s := v.state
 	if s.Compaction != nil {
-		return d.readCompacted(name, v, from, limit, memory)
+		return d.readCompacted(name, v, from, q)
 	}
 	pos, err := startPosition(s, from)
 	if err != nil {
 		return stream.Chunk{}, err
 	}
-	return d.readRecords(name, v, pos, limit, memory)
+	return d.readRecords(name, v, pos, q)
 }
 
 // readRecords returns the chunk that begins at pos.
-func (d *dataReader) readRecords(
-	name stream.Name, v *publishedStream, pos uint64, limit int, memory stream.Memory,
-) (stream.Chunk, error) {
+func (d *dataReader) readRecords(name stream.Name, v *publishedStream, pos uint64, q *readRequest) (stream.Chunk, error) {
 	s := v.state
 	chunk := stream.Chunk{Info: s.Info(), From: s.OffsetAt(pos)}
 	if pos == s.End {
@@ -163,12 +167,12 @@ func (d *dataReader) readRecords(
 		return chunk, nil
 	}
 	v.dropUnnumberedBlocks()
-	if b := v.lastBlock(pos, limit); b != nil {
+	if b := v.lastBlock(pos, q.limit); b != nil && q.visitTime == nil {
 		chunk.Body, chunk.Next, chunk.Memo = b.body[:], chunk.Tail, &b.memo
 		chunk.FromIndex, chunk.NextIndex = b.record.Index, s.NextIndex
 		return chunk, nil
 	}
-	reader := &chunkReader{name: name, state: s, blocks: v.blocks, pools: &d.buffers, memory: memory, pos: pos, limit: limit}
+	reader := &chunkReader{name: name, state: s, blocks: v.blocks, pools: &d.buffers, readRequest: *q, pos: pos}
 	if v.hasBlocksFrom(pos) {
 		return readChunk(d.cache.engine, reader, chunk)
 	}

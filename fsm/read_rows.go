@@ -13,10 +13,8 @@ const resetMessage = `{"headers":{"control":"reset"}},`
 // readCompacted reads a stream whose old records were replaced by rows. A chunk contains
 // either rows or records. If the read needs rows, the function replaces the state in v with the one
 // that belongs to these rows.
-func (d *dataReader) readCompacted(
-	name stream.Name, v *publishedStream, from stream.From, limit int, memory stream.Memory,
-) (stream.Chunk, error) {
-	r := rowReader{from: from, limit: limit, memory: memory}
+func (d *dataReader) readCompacted(name stream.Name, v *publishedStream, from stream.From, q *readRequest) (stream.Chunk, error) {
+	r := rowReader{from: from, limit: q.limit, memory: q.memory}
 	err := r.begin(v.state)
 	if err == nil && r.pos < v.state.Earliest {
 		err = r.readStored(d.cache, name, v)
@@ -28,7 +26,7 @@ func (d *dataReader) readCompacted(
 	var chunk stream.Chunk
 	if len(r.body) > 0 {
 		chunk = stream.Chunk{Info: s.Info(), Next: s.OffsetAt(r.pos), Body: r.body, RowEnds: r.ends}
-	} else if chunk, err = d.readRecords(name, v, r.pos, limit, memory); err != nil {
+	} else if chunk, err = d.readRecords(name, v, r.pos, q); err != nil {
 		if archived, ok := err.(*stream.ArchivedChunk); ok {
 			r.setOffsets(&archived.Chunk)
 		}

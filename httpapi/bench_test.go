@@ -48,6 +48,10 @@ func (immediateBackend) RejectLate(stream.Command, func() stream.Time) (*stream.
 func (immediateBackend) KnownFolderUsage(stream.Name) (stream.Usage, bool) {
 	return stream.Usage{}, true
 }
+func (i immediateBackend) ReadWithTimes(stream.Name, stream.From, int, stream.Memory, stream.TimeVisitor) (stream.Chunk, error) {
+	return i.chunk, nil
+}
+
 func (i immediateBackend) ReadWithin(stream.Name, stream.From, int, stream.Memory) (stream.Chunk, error) {
 	return i.chunk, nil
 }

@@ -198,6 +198,18 @@ func (n *testNode) KnownFolderUsage(folder stream.Name) (stream.Usage, bool) {
 }
 
 func (n *testNode) ReadWithin(name stream.Name, from stream.From, limit int, memory stream.Memory) (stream.Chunk, error) {
+	n.beginRead(name)
+	return n.database().ReadWithin(name, from, limit, memory)
+}
+
+func (n *testNode) ReadWithTimes(
+	name stream.Name, from stream.From, limit int, memory stream.Memory, visit stream.TimeVisitor,
+) (stream.Chunk, error) {
+	n.beginRead(name)
+	return n.database().ReadWithTimes(name, from, limit, memory, visit)
+}
+
+func (n *testNode) beginRead(name stream.Name) {
 	n.mu.Lock()
 	n.reads++
 	before := n.beforeRead[name]
@@ -205,7 +217,6 @@ func (n *testNode) ReadWithin(name stream.Name, from stream.From, limit int, mem
 	if before != nil {
 		before()
 	}
-	return n.database().ReadWithin(name, from, limit, memory)
 }
 
 func (n *testNode) EachAppendEnd(name stream.Name, chunk *stream.Chunk, visit func(stream.Offset)) error {

@@ -41,6 +41,10 @@ type Chunk struct {
 	Release func()
 }
 
+// TimeVisitor receives the time of each append of a read, and the number of messages before it. It starts again with 0 if the
+// read does.
+type TimeVisitor = func(before uint64, at Time)
+
 // Memo caches one value that readers derive from a Body, for example its encoded SSE events, so
 // that each value is computed once. It is safe for concurrent use.
 type Memo interface {

@@ -30,9 +30,11 @@ func (r *Replica) ReadStored(name stream.Name, from stream.From, limit int, memo
 // ReadAtOnce returns numbered JSON messages as a GET does, for a request that reads many streams. The caller has reserved
 // bytesMax. The result is nil if the client must send the GET itself, because the read would fail, exceed bytesMax, or wait
 // for the tier or the log.
-func (r *Replica) ReadAtOnce(name stream.Name, from stream.Offset, limit, bytesMax int, memory *admit.Memory) *stream.Chunk {
+func (r *Replica) ReadAtOnce(
+	name stream.Name, from stream.Offset, limit, bytesMax int, memory *admit.Memory, visit stream.TimeVisitor,
+) *stream.Chunk {
 	// A reused buffer can have twice the size of its data.
-	chunk, err := r.cfg.Database.ReadWithin(name, stream.FromOffset(from), limit, fixedMemory(max(2*limit, bytesMax)))
+	chunk, err := r.cfg.Database.ReadWithTimes(name, stream.FromOffset(from), limit, fixedMemory(max(2*limit, bytesMax)), visit)
 	if err != nil || chunk.Len() > bytesMax || !chunk.ContentType.JSON() || !chunk.FromIndex.IsSet() {
 		return nil
 	}

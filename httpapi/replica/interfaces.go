@@ -52,6 +52,9 @@ type Database interface {
 	// and returns stream.ErrNoMemory if that fails. It reserves nothing for data that readers share.
 	ReadWithin(name stream.Name, from stream.From, limit int, memory stream.Memory) (stream.Chunk, error)
 
+	// ReadWithTimes is like ReadWithin. It visits all appends of the chunk, or none.
+	ReadWithTimes(name stream.Name, from stream.From, limit int, memory stream.Memory, visit stream.TimeVisitor) (stream.Chunk, error)
+
 	// Resolve returns the offset of a position. Like the next two methods, it returns
 	// stream.ErrAwaitsNumbers if it needs numbers that the stream does not have yet.
 	Resolve(name stream.Name, p stream.Position) (stream.Offset, error)

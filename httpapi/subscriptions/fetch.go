@@ -22,7 +22,7 @@ type Groups interface {
 	ReuseIterators() (stop func())
 	IndexAt(name stream.Name, o stream.Offset) (uint64, error)
 	IndexAfterAppend(name stream.Name, index uint64) (uint64, error)
-	AppendTimes(name stream.Name, from stream.Offset, count uint64, visit func(before uint64, at stream.Time)) error
+	AppendTimes(name stream.Name, from stream.Offset, count uint64, visit stream.TimeVisitor) error
 	FindMessage(name stream.Name, index uint64) (o stream.Offset, before uint64, err error)
 }
 
@@ -54,6 +54,8 @@ type fetch struct {
 	enqueue       func(subs.Demand)
 	yieldsSince   time.Time
 	yieldsFor     time.Duration
+
+	readTimes []appendTime // of the last readInline; the indexes count from the start of its chunk
 }
 
 // fetch responds to POST of fetch.

@@ -119,7 +119,7 @@ func (f *fetch) encode(q *fetchRequest) ([]byte, error) {
 		}
 		promised -= int(min(g.Bytes(), subs.BatchBytesMin))
 		share := subs.BatchBytesMin + max(room-promised-subs.BatchBytesMin, 0)/(len(f.out.Grants)-i)
-		chunk := f.readInline(g, min(share, int(count)*usualMessageBytesMax), room)
+		chunk := f.readInline(g, min(share, int(count)*usualMessageBytesMax), room, count)
 		b, err := f.batchOf(g, chunk, count, q.WholeAppends && !g.IsSingle)
 		switch {
 		case isRejection(err): // The data was removed after the command. The next fetch settles the lease.
@@ -164,11 +164,20 @@ func (f *fetch) rewound(q *fetchRequest) (tokens []uint64) {
 }
 
 // readInline returns up to limit bytes of a grant, or one append that fits into room. It returns nil if the worker must read them.
-func (f *fetch) readInline(g *subs.Grant, limit, room int) *stream.Chunk {
+// It leaves the times of the next count messages in f.readTimes, if the read has seen them.
+func (f *fetch) readInline(g *subs.Grant, limit, room int, count uint64) *stream.Chunk {
 	if g.Bytes() == 0 || room <= 0 || !f.mayInline(f.c, g.Stream) {
 		return nil
 	}
-	return f.Replica.ReadAtOnce(g.Stream, g.From, int(min(g.Bytes(), uint64(min(limit, room)))), room, &f.c.Permit.ResponseMemory)
+	limit, f.readTimes = int(min(g.Bytes(), uint64(min(limit, room)))), f.readTimes[:0]
+	return f.Replica.ReadAtOnce(g.Stream, g.From, limit, room, &f.c.Permit.ResponseMemory, func(before uint64, at stream.Time) {
+		if before <= g.Done {
+			f.readTimes = f.readTimes[:0]
+		}
+		if before < g.Done+count {
+			f.readTimes = append(f.readTimes, appendTime{before, at})
+		}
+	})
 }
 
 // batchOf returns the batch of up to count messages from a chunk, which can be nil.
@@ -196,7 +205,7 @@ func (f *fetch) batchOf(g *subs.Grant, chunk *stream.Chunk, count uint64, comple
 			b.NextIndex = min(end, max(b.NextIndex, next))
 		}
 	}
-	if err := f.addTimes(&b, g.From, first); err != nil {
+	if err := f.addTimes(&b, chunk, g.From, first); err != nil {
 		return b, err
 	}
 	b.UpToDate = b.NextIndex == tail
@@ -204,23 +213,32 @@ func (f *fetch) batchOf(g *subs.Grant, chunk *stream.Chunk, count uint64, comple
 	return b, nil
 }
 
-// addTimes adds the append times to a batch, and ends it where the response has no room for more. first is the index at from.
-func (f *fetch) addTimes(b *batch, from stream.Offset, first uint64) error {
+// addTimes adds the append times to a batch, and ends it where the response has no room for more. first is the index at from,
+// where chunk begins unless it is nil.
+func (f *fetch) addTimes(b *batch, chunk *stream.Chunk, from stream.Offset, first uint64) error {
 	if b.Index >= b.NextIndex {
 		return nil
 	}
 	limit := responseTimesMax / len(f.out.Grants)
-	return f.Groups.AppendTimes(b.Stream, from, b.NextIndex-first, func(before uint64, at stream.Time) {
+	add := func(before uint64, at stream.Time) {
 		switch index := first + before; {
+		case index >= b.NextIndex:
 		case index <= b.Index:
 			b.times = append(b.times[:0], appendTime{b.Index, at})
 		case at == b.times[len(b.times)-1].at:
 		case len(b.times) < limit:
 			b.times = append(b.times, appendTime{index, at})
 		default:
-			b.NextIndex = min(b.NextIndex, index)
+			b.NextIndex = index
 		}
-	})
+	}
+	if chunk == nil || len(f.readTimes) == 0 {
+		return f.Groups.AppendTimes(b.Stream, from, b.NextIndex-first, add)
+	}
+	for _, t := range f.readTimes {
+		add(t.index, t.at)
+	}
+	return nil
 }
 
 func appendTimes(body []byte, times []appendTime) []byte {
