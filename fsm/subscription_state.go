@@ -145,7 +145,7 @@ func (s *subscriptionState) execute(body []byte) (stream.Result, error) {
 	var change subs.Change
 	result := subs.Decide(s, s.txn.globals.Now, cmd, &change)
 	s.apply(&change)
-	return stream.Result{Outcome: stream.Outcome{SubscriptionResult: subs.AppendResult(nil, result)}}, nil
+	return stream.Result{Outcome: stream.Outcome{SubscriptionResult: subs.AppendResult(nil, cmd, result)}}, nil
 }
 
 // updateStream updates the subscriptions of a stream after a command has changed it.

@@ -89,6 +89,8 @@ const (
 	CloseWillFeatureLevel = 14
 	// TimersFeatureLevel makes a chosen retry delay a wait, and added pattern lists, and rewinds and skips of a folder.
 	TimersFeatureLevel = 14
+	// BinaryLeasesFeatureLevel added the binary form of a fetch, its result and its worker.
+	BinaryLeasesFeatureLevel = TimersFeatureLevel
 	// AppendLifetimeFeatureLevel added Append.Lifetime.
 	AppendLifetimeFeatureLevel = 14
 )

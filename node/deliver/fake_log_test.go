@@ -78,7 +78,7 @@ func (b *fakeLog) Submit(ctx context.Context, c stream.Command) (stream.Result, 
 			return stream.Result{}, err
 		}
 	}
-	return stream.Result{Outcome: stream.Outcome{SubscriptionResult: subs.AppendResult(nil, result)}}, nil
+	return stream.Result{Outcome: stream.Outcome{SubscriptionResult: subs.AppendResult(nil, cmd, result)}}, nil
 }
 
 // apply stores a change and notifies waiters.

@@ -52,7 +52,7 @@ func (s *keyStore) Submit(_ context.Context, c stream.Command) (stream.Result, e
 	if change.Keys != nil {
 		s.keys = change.Keys
 	}
-	return stream.Result{Outcome: stream.Outcome{SubscriptionResult: subs.AppendResult(nil, result)}}, nil
+	return stream.Result{Outcome: stream.Outcome{SubscriptionResult: subs.AppendResult(nil, decoded, result)}}, nil
 }
 
 type keyView struct {

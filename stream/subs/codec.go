@@ -12,7 +12,7 @@ import (
 	"mainstem/stream"
 )
 
-// version is the first byte of all encodings of this package, except links; see also versionOf.
+// version is the first byte of all encodings of this package, except links and binary.go; see also versionOf.
 const version = 1
 
 var errMalformed = errors.New("subs: malformed encoding")
@@ -34,7 +34,11 @@ func Unwrap(r stream.Result) (Outcome, *Rejection, error) {
 
 // AppendCommand appends the encoding of c to b.
 func AppendCommand(b []byte, c Command) []byte {
-	return appendJSON(append(b, versionOf(c), byte(c.kind())), c)
+	b = append(b, versionOf(c), byte(c.kind()))
+	if c, ok := c.(Fetch); ok && c.IsBinary {
+		return appendBinary(b, c.code)
+	}
+	return appendJSON(b, c)
 }
 
 // versionOf returns the first byte of an encoded command, from which package stream derives its
@@ -59,7 +63,7 @@ func versionOf(c Command) byte {
 		queued = true
 	case Fetch:
 		fetched, hasPolicy = true, slices.ContainsFunc(c.Acks, func(a LeaseAck) bool { return a.RetryAfter != 0 })
-		isTimed = slices.ContainsFunc(c.Acks, func(a LeaseAck) bool { return a.RetryAfter > Level13RetryAfterMax })
+		isTimed = c.IsBinary || slices.ContainsFunc(c.Acks, func(a LeaseAck) bool { return a.RetryAfter > Level13RetryAfterMax })
 	case RunTimers:
 		fetched = true
 	case SetPaused, SetLease:
@@ -139,6 +143,10 @@ func decodeKind(kind commandKind, body []byte) (Command, error) {
 		return decode[SetWebhook](body)
 	case kindFetch:
 		return decode[Fetch](body)
+	case kindBinaryFetch:
+		c := Fetch{IsBinary: true}
+		err := decodeBinary(body, c.code)
+		return c, err
 	case kindRunTimers:
 		return decode[RunTimers](body)
 	case kindSetPaused:
@@ -187,11 +195,22 @@ func appendJSON(b []byte, v any) []byte {
 	return append(b, encoded...)
 }
 
-// AppendResult appends the encoding of r to b.
-func AppendResult(b []byte, r Result) []byte { return appendJSON(append(b, version), r) }
+// AppendResult appends the encoding of r, the result of c, to b.
+func AppendResult(b []byte, c Command, r Result) []byte {
+	if c.kind() == kindBinaryFetch && r.Rejection == nil {
+		return appendBinary(append(b, binaryVersion), r.Outcome.code)
+	}
+	return appendJSON(append(b, version), r)
+}
 
 // DecodeResult decodes a Result.
-func DecodeResult(b []byte) (Result, error) { return decodeVersioned[Result](b) }
+func DecodeResult(b []byte) (r Result, err error) {
+	if len(b) == 0 || b[0] != binaryVersion {
+		return decodeVersioned[Result](b)
+	}
+	err = decodeBinary(b[1:], r.Outcome.code)
+	return r, err
+}
 
 // AppendSubscription appends the encoding of s to b.
 func AppendSubscription(b []byte, s *Subscription) []byte {
@@ -205,10 +224,19 @@ func DecodeSubscription(b []byte) (*Subscription, error) {
 }
 
 // AppendWorker appends the encoding of w to b.
-func AppendWorker(b []byte, w *Worker) []byte { return appendJSON(append(b, version), w) }
+func AppendWorker(b []byte, w *Worker) []byte {
+	if w.IsBinary {
+		return appendBinary(append(b, binaryVersion), w.code)
+	}
+	return appendJSON(append(b, version), w)
+}
 
 // DecodeWorker decodes a Worker.
 func DecodeWorker(b []byte) (*Worker, error) {
+	if len(b) > 0 && b[0] == binaryVersion {
+		w := &Worker{IsBinary: true}
+		return w, decodeBinary(b[1:], w.code)
+	}
 	w, err := decodeVersioned[Worker](b)
 	return &w, err
 }

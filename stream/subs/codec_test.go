@@ -57,7 +57,7 @@ func sampleCommands() []Command {
 		Create{ID: "f", Config: Config{Kind: Webhook, Pattern: "a", URL: "https://h/", LeaseTTL: time.Second}, FromStart: true},
 		Create{ID: "g", Config: Config{Kind: FetchOnly, Pattern: "a", LeaseTTL: time.Second}},
 		RewindAll{ID: "s", To: epoch}, Skip{"s", Cursor{"a", at, false}, 2}, RunTimers{9}, Fetch{Number: 9, Worker: "w"},
-		Fetch{9, "w", 2, 3, []LeaseAck{{Lease{"a", 11}, at, 4, "e", false, 0}, {Lease: Lease{"b", 12}, Keep: true}}, 5, true, true, true},
+		Fetch{9, "w", 2, 3, []LeaseAck{{Lease{"a", 11}, at, 4, "e", false, 0}, {Lease: Lease{"b", 12}, Keep: true}}, 5, true, true, true, false},
 		SetPaused{"s", true}, SetLease{"s", time.Minute},
 		Fetch{Number: 9, Worker: "w", Acks: []LeaseAck{{Lease: Lease{"a", 11}, Error: "e", RetryAfter: time.Second}}},
 		Create{ID: "h", Config: Config{Kind: PullWake, Pattern: "a", WakeStream: "w", LeaseTTL: time.Second}, RequiresSubscribe: true},
@@ -99,7 +99,7 @@ func TestEncodingsAreGolden(t *testing.T) {
 		{Outcome: Outcome{Revoked: []uint64{10}, Version: 11, Revocations: 1, Grants: []Grant{
 			{Lease{"a", 11}, stream.Offset{Incarnation: 7}, stream.Offset{Incarnation: 7, Pos: 9}, 1, 2, 0, true, true, true}}}},
 		{Rejection: &Rejection{Fenced, "d", "h", 4}}, {}} {
-		b := AppendResult(nil, r)
+		b := AppendResult(nil, Continue{}, r)
 		if got, err := DecodeResult(b); err != nil || !reflect.DeepEqual(got, r) {
 			t.Fatalf("%+v: got %+v, %v", r, got, err)
 		}
@@ -145,7 +145,7 @@ func TestEncodingsAreGolden(t *testing.T) {
 	}
 	line(AppendSubscription(nil, samplePausedSubscription()))
 	line(AppendWorker(nil, &Worker{Streak: Streak{1, 0, []stream.Name{"a"}, 2, 3, 4}, HasSuspect: true, RunningSince: 5}))
-	worker := &Worker{"w", 2, epoch, epoch + 1, true, true, Streak{Failures: 3, TriedAt: epoch + 2}, []Lease{{"a", 11}}, false, 0}
+	worker := &Worker{"w", 2, epoch, epoch + 1, true, true, Streak{Failures: 3, TriedAt: epoch + 2}, []Lease{{"a", 11}}, false, 0, false}
 	b = AppendWorker(nil, worker)
 	if got, err := DecodeWorker(b); err != nil || !reflect.DeepEqual(got, worker) {
 		t.Fatalf("got %+v, %v", got, err)
@@ -222,6 +222,7 @@ func FuzzDecodeCommand(f *testing.F) {
 	for _, c := range sampleCommands() {
 		f.Add(AppendCommand(nil, c))
 	}
+	f.Add(AppendCommand(nil, filled[Fetch]()))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c, err := DecodeCommand(b)
 		if err != nil {

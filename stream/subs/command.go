@@ -198,6 +198,7 @@ const (
 	kindSetPaused
 	kindSetLease
 	kindSetPatterns
+	kindBinaryFetch
 )
 
 func (Create) kind() commandKind              { return kindCreate }
@@ -219,11 +220,17 @@ func (Rewind) kind() commandKind              { return kindRewind }
 func (RewindAll) kind() commandKind           { return kindRewindAll }
 func (Skip) kind() commandKind                { return kindSkip }
 func (SetWebhook) kind() commandKind          { return kindSetWebhook }
-func (Fetch) kind() commandKind               { return kindFetch }
 func (RunTimers) kind() commandKind           { return kindRunTimers }
 func (SetPaused) kind() commandKind           { return kindSetPaused }
 func (SetLease) kind() commandKind            { return kindSetLease }
 func (SetPatterns) kind() commandKind         { return kindSetPatterns }
+
+func (c Fetch) kind() commandKind {
+	if c.IsBinary {
+		return kindBinaryFetch
+	}
+	return kindFetch
+}
 
 // Outcome is the result of a command that was executed.
 type Outcome struct {

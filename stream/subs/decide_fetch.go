@@ -22,6 +22,7 @@ type Fetch struct {
 	IsExclusive bool       `json:",omitempty"`
 	Stop        bool       `json:",omitempty"`
 	HasYielded  bool       `json:",omitempty"` // the other workers had time to take the ready streams
+	IsBinary    bool       `json:"-"`          // needs stream.BinaryLeasesFeatureLevel
 }
 
 // LeaseAck reports the progress in a leased stream.
@@ -77,7 +78,7 @@ func (d *decision) fetch(c Fetch) (Outcome, *Rejection) {
 	default:
 		w = *before
 	}
-	w.Seq, w.ActiveAt, w.IsExclusive, w.IsStopping = c.Seq, d.now, c.IsExclusive, c.Stop
+	w.Seq, w.ActiveAt, w.IsExclusive, w.IsStopping, w.IsBinary = c.Seq, d.now, c.IsExclusive, c.Stop, c.IsBinary
 	if !d.isLevel12() {
 		s.Group.FetchedAt = d.now
 	}

@@ -52,6 +52,8 @@ type Worker struct {
 	// These sum up the links of Leases.
 	HasSuspect   bool        `json:",omitempty"`
 	RunningSince stream.Time `json:",omitempty"` // the earliest Work.At
+
+	IsBinary bool `json:"-"` // like its last Fetch
 }
 
 // Lease is the right of a worker to handle the next messages of a stream.
