@@ -102,7 +102,7 @@ func startPostgres(t *testing.T) *postgres {
 		t.Fatal(err)
 	}
 	db.control("init", "-o", "--username=postgres --auth=trust --encoding=UTF8 --no-sync")
-	db.control("start", "-o", "-F -h '' -k "+db.dir)
+	db.control("start", "-o", fmt.Sprintf("-c fsync=%t -h '' -k %s", harness.Speed(), db.dir))
 	t.Cleanup(func() { db.control("stop", "--mode=immediate") })
 	return db
 }
