@@ -319,6 +319,10 @@ func (m *Machine) advanceTo(index, term uint64) {
 // AppliedIndex returns the index of the last command or configuration entry that was applied.
 func (m *Machine) AppliedIndex() uint64 { return m.applied.get() }
 
+// UsedLevel returns the highest feature level that was applied. Unlike the level that the members support, the leader knows it
+// too, and it never falls.
+func (m *Machine) UsedLevel() byte { return m.engine.Globals().Level }
+
 // HasWatchers reports whether a stream or a consumer group is watched, or was watched recently.
 func (m *Machine) HasWatchers() bool {
 	return m.cache.watched.Load() > 0 || m.subscriptions.watches.isUsed()

@@ -23,6 +23,8 @@ func (n *testNode) EachWorker(number uint64, visit func(*subs.Worker) bool) erro
 
 func (n *testNode) ReuseIterators() func() { return n.database().ReuseIterators() }
 
+func (n *testNode) UsedLevel() byte { return n.database().UsedLevel() }
+
 func (n *testNode) EachLinkError(number uint64, visit func(stream.Name, string) bool) error {
 	return n.database().EachLinkError(number, visit)
 }
@@ -67,8 +69,13 @@ type testGroup struct {
 
 // withGroup runs a test with a simulated clock.
 func withGroup(t *testing.T, config string, test func(g *testGroup)) {
+	withGroupAtLevel(t, stream.FeatureLevel, config, test)
+}
+
+func withGroupAtLevel(t *testing.T, level byte, config string, test func(g *testGroup)) {
 	synctest.Test(t, func(t *testing.T) {
 		g := (&testGroup{T: t, n: newNode(t)}).through(httpapi.Config{InlineMessages: true})
+		g.n.log.level = level
 		do(g.s, "PUT", groupPath, config).want(t, 201)
 		test(g)
 	})

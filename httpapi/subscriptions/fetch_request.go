@@ -78,7 +78,7 @@ func (q *fetchRequest) wait() time.Duration { return time.Duration(q.Wait) * tim
 // fetchCommand returns the command for a request. The local database then has each lease that the request mentions.
 func (a *API) fetchCommand(c *request.Context, sub *subs.Subscription, q *fetchRequest) (cmd subs.Fetch, err error) {
 	cmd = subs.Fetch{Number: sub.Number, Worker: q.Worker, Seq: q.Seq, StreamsMax: q.MaxStreams, IsExclusive: q.Exclusive, Stop: q.Stop,
-		IsBinary: a.Cluster.Supports(stream.BinaryLeasesFeatureLevel)}
+		IsBinary: a.Groups.UsedLevel() >= stream.BinaryLeasesFeatureLevel}
 	if sub.Config.Kind == subs.Webhook {
 		if cmd.Generation, err = a.Webhooks.VerifyToken(c.Ctx(), q.Token, sub.Number); err != nil {
 			return cmd, signingKeyError(err)
