@@ -36,7 +36,8 @@ func (c *writerCache) noteAppend(s *cachedStream, w *stream.Write, recordStart u
 		c.forgetAppends(s)
 	}
 	if s.recent == nil {
-		if !isWanted || isFull || recordStart != w.Pos {
+		isLong := s.current.RetainedBytes() > oldestRecordsMax*w.Append.Len() // It would only take the room of others.
+		if !isWanted || isFull || isLong || recordStart != w.Pos {
 			return
 		}
 		s.recent = &recentAppends{Span: stream.Span{Incarnation: w.Incarnation, From: w.Pos, To: w.Pos}}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -28,6 +29,29 @@ func TestTrimsOfAShortStreamReadNothing(t *testing.T) {
 		keys.Store(0)
 		if got, want := n.must(stream.Trim{Name: "s"}).Earliest.Pos, 3*(max(i, 9)-9); got != want || keys.Load() > 0 {
 			t.Fatalf("trim %d: got the earliest position %d from %d keys, want %d from none", i, got, keys.Load(), want)
+		}
+	}
+}
+
+func TestRecentAppendsOmitLongStreamsAndRecordsWithReferences(t *testing.T) {
+	n, s := newNode(t), create("s", "")
+	n.level, s.Retention = stream.FeatureLevel, stream.Retention{Age: 10}
+	n.must(s)
+	plain := add("s", "x")
+	packed := withPackedBodies([]stream.Command{plain})[0]
+	for i, step := range []struct {
+		entry []stream.Command
+		want  int
+	}{
+		{[]stream.Command{plain, plain}, 2},
+		{[]stream.Command{plain, packed, plain}, 0},
+		{[]stream.Command{plain}, 1},
+		{slices.Repeat([]stream.Command{plain}, 100), 0},
+		{[]stream.Command{plain}, 0},
+	} {
+		n.apply(step.entry...)
+		if got, err := n.CheckRecentAppends(); err != nil || got != step.want {
+			t.Fatalf("step %d: got %d appends, %v; want %d", i, got, err, step.want)
 		}
 	}
 }
@@ -57,17 +81,21 @@ func TestRecentAppendsChangeNoResult(t *testing.T) {
 		random, recalled := rand.New(rand.NewPCG(seed, 0)), 0
 		full, cold := newNode(t), newNode(t)
 		replicas := []*node{full, openNode(t, vfs.NewMem(), fsm.Config{CachedStreams: 3})}
+		for _, n := range append(replicas, cold) {
+			n.level = stream.FeatureLevel - byte(seed%2)
+			n.apply(stream.Touch{Name: "a"})
+		}
 		for now := epoch; cold.index < 400; {
 			var logs []*raft.Log
 			var want []any
 			for range 1 + random.IntN(4) {
 				commands := trimCommands(random, cold)
-				if now += stream.Time(random.IntN(700)); random.IntN(100) == 0 {
-					now, commands = now-3000, []stream.Command{stream.RewindTime{}}
+				if now += stream.Time(random.IntN(700)); random.IntN(50) == 0 {
+					now, commands = now-30_000, []stream.Command{stream.RewindTime{}}
 				}
 				cold.index++
 				e := entry(cold.index, now, commands...)
-				stream.RaiseFeatureLevel(e.Data, stream.FeatureLevel)
+				stream.RaiseFeatureLevel(e.Data, cold.level)
 				cold.restartMachine()
 				logs, want = append(logs, e), append(want, cold.Apply(e))
 			}
@@ -79,8 +107,8 @@ func TestRecentAppendsChangeNoResult(t *testing.T) {
 				}
 			}
 		}
-		if recalled < 500 {
-			t.Errorf("seed %d: only %d appends were in the memory", seed, recalled)
+		if rewind := full.engine.Globals().Rewind; recalled < 500 || rewind.From == 0 {
+			t.Errorf("seed %d: got %d appends in the memory and the rewind %+v, want more of both", seed, recalled, rewind)
 		}
 	}
 }
@@ -98,6 +126,9 @@ func trimCommands(random *rand.Rand, n *node) (commands []stream.Command) {
 			c = s
 		case p < 12:
 			s := forkOf(name, anyName(), nil, 0)
+			if info, _, _ := n.Info(s.Fork.Source); random.IntN(2) == 0 {
+				s = forkOf(name, s.Fork.Source, &info.Earliest, 1)
+			}
 			s.Retention = retention
 			c = s
 		case p < 14:

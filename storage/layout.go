@@ -108,11 +108,11 @@ func overlapping(level []tableRange, r keyRange) []tableRange {
 	return level[:sort.Search(len(level), func(i int) bool { return bytes.Compare(level[i].from, r.to) >= 0 })]
 }
 
-// fixedCuts are sorted keys that no table spans.
+// fixedCuts are sorted keys at which each new table ends.
 //
 //   - The records are apart from all other keys, because each flush would otherwise have a table from its last record to the states.
-//   - Queues and time indexes are mostly tombstones, for which Pebble compacts their cell after each flush. Links, message
-//     IDs and states are therefore apart from them.
+//   - Queues and the indexes of trims and expiries are mostly tombstones, for which Pebble compacts their cell after each
+//     flush. Links, message IDs and states are therefore apart from them.
 //   - The fillers are excised.
 var fixedCuts = [][]byte{{prefixData}, RecordsEnd(), {prefixTrim}, {prefixTier}, {prefixFiller}}
 

@@ -62,7 +62,8 @@ func storageSettings(c *Config) []setting {
 			value: size(&c.Storage.memoryBytes, 1<<20, 1<<40),
 			usage: "Memory for stream data: one fifth for blocks from disk, two fifths for new writes, one fifth for " +
 				"live reads, and one fifth for catch-up reads. For each 2,560 bytes, the node also caches the state of one " +
-				"active stream. These are limits: the node takes only what its load needs. In a container or on a machine " +
+				"active stream, and 128 bytes of append times for trims. " +
+				"These are limits: the node takes only what its load needs. In a container or on a machine " +
 				"with less than 1GiB, the default is 5/16 of its memory."},
 		{key: "storage.cache_bytes", flag: "cache-bytes",
 			value: size(&c.Database.CacheBytes, 1<<20, 1<<40),
