@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime/debug"
 	"sync"
 	"testing"
 	"time"
@@ -24,8 +25,8 @@ const pipelineText = `**Plan with these figures if you use consumers.** Each mes
 have a live reader. All clients are written in Go, and run on the same cores as the three nodes.
 
 Writers pause while 10,000 messages await the consumer, so the whole pipeline sustains the throughput. p99 is the time from the start of an append
-to its handler. Throughput, p99 and CPU time per message cover the second half of a run of 36 s. The consumer and the readers must receive
-every message once and in order.
+to its handler. Throughput, p99 and CPU time per message cover the second half of a run of 60 s. Under such a load, Mainstem frees disk space
+once in 30 s. The consumer and the readers must receive every message once and in order.
 
 - **Mainstem** checks an API key, and remembers each ID for a day. A [rule](guides/rules.md) creates the streams. The workers call ´Consume´ with ´Shared´.
 - **NATS** has no credentials, and remembers an ID for 15 s. Each worker has a durable, replicated pull consumer for its third of the subjects,
@@ -59,7 +60,7 @@ func pipelineSection() section {
 
 func pipelineRow(name string, flags ...string) row {
 	return row{name: name, servers: []string{nodesWithRule, natsUndelayed},
-		config: bench.Config{Size: 1 << 10, Streams: 10_000, Duration: 36 * time.Second},
+		config: bench.Config{Size: 1 << 10, Streams: 10_000, Duration: time.Minute},
 		values: []value{pipelineRate, loadP99, figure(busiestCPU, "µs"), nodeMemory, nodeDisk},
 		run: func(t *testing.T, s running, c bench.Config) (*bench.Result, error) {
 			return runPipeline(t, s, c, flags...)
@@ -135,6 +136,7 @@ type messageHead struct {
 // consumeAndReport runs a worker at each node until ctx ends, and writes a line for each handled message.
 func consumeAndReport(ctx context.Context, t *testing.T, s running, reports io.WriteCloser) {
 	defer reports.Close()
+	defer debug.SetGCPercent(debug.SetGCPercent(400)) // as in the load generator, which runs the workers of NATS
 	handled := make(chan messageHead, 1024)
 	handle := func(_ context.Context, h messageHead, _ client.MessageInfo) error {
 		handled <- h

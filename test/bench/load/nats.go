@@ -122,11 +122,13 @@ func (c natsClient) consume(ctx context.Context, handle func(head)) error {
 
 func (c natsClient) follow(ctx context.Context, stream int, got func([]byte)) error {
 	config := jetstream.OrderedConsumerConfig{FilterSubjects: []string{subjectOf(stream)}}
-	consumer, err := c.js.OrderedConsumer(ctx, shardOf(stream), config)
-	if err == nil {
-		_, err = consumer.Consume(func(m jetstream.Msg) { got(m.Data()) })
-	}
-	return err
+	return retry(func() error { // A new cluster sometimes leaves this request unanswered.
+		consumer, err := c.js.OrderedConsumer(ctx, shardOf(stream), config)
+		if err == nil {
+			_, err = consumer.Consume(func(m jetstream.Msg) { got(m.Data()) })
+		}
+		return err
+	})
 }
 
 func (c natsClient) read(ctx context.Context, _ []int, got func([]byte)) error {
