@@ -194,8 +194,9 @@ func TestWaitingTimersCostAnIdleNodeNothing(t *testing.T) {
 	}
 	drainCPU := func(name string) float64 {
 		var handled atomic.Int64
+		createStreams(t, n, name, orders)
 		before := read("process_cpu_seconds_total")
-		defer consume(t, n, name, "orders/*", client.ConsumeOptions{}, func(client.MessageInfo) error {
+		defer consume(t, n, name, name+"/*", client.ConsumeOptions{}, func(client.MessageInfo) error {
 			handled.Add(1)
 			return nil
 		})()
@@ -207,15 +208,16 @@ func TestWaitingTimersCostAnIdleNodeNothing(t *testing.T) {
 		})
 		return read("process_cpu_seconds_total") - before
 	}
+	lowestDrainCPU := func(name string) float64 { return min(drainCPU(name+"1"), drainCPU(name+"2"), drainCPU(name+"3")) }
+	// Both measurements have the same streams, because lookups cost more in any larger database.
+	createStreams(t, n, "reminders", *timerCount)
+	idleWithout, drainWithout := idleCPU(), lowestDrainCPU("before")
+
 	var calls atomic.Int64
 	consume(t, n, "remind", "reminders/*", client.ConsumeOptions{Concurrency: 1000}, func(client.MessageInfo) error {
 		calls.Add(1)
 		return &client.RetryAfterError{Delay: 24 * time.Hour}
 	})
-	createStreams(t, n, "orders", orders)
-	drainWithout, idleWithout := drainCPU("before"), idleCPU()
-
-	createStreams(t, n, "reminders", *timerCount)
 	harness.Eventually(t, 30*time.Minute, "the timers", func() error {
 		if waiting := read("mainstem_subscription_waiting_streams"); int(waiting) != *timerCount {
 			return fmt.Errorf("got %.0f", waiting)
@@ -223,7 +225,7 @@ func TestWaitingTimersCostAnIdleNodeNothing(t *testing.T) {
 		return nil
 	})
 	called := calls.Load()
-	idleWith, resident, drainWith := idleCPU(), read("process_resident_memory_bytes"), drainCPU("beside")
+	idleWith, resident, drainWith := idleCPU(), read("process_resident_memory_bytes"), lowestDrainCPU("beside")
 	t.Logf("%d timers: %.2f s of CPU time in an idle %v (%.2f without), %.0f MiB, and %.2f s for %d orders (%.2f without)",
 		*timerCount, idleWith, window, idleWithout, resident/(1<<20), drainWith, orders, drainWithout)
 	if idleWith > 1.2*idleWithout+0.05 || resident > memoryMax || calls.Load() != called {
