@@ -31,7 +31,9 @@ func TestOnlyRepeatedErasesAreDelayed(t *testing.T) {
 			for end := time.Now().Add(period); time.Now().Before(end); {
 				before := n.Engine.Reclaimer().Backlog().Purged
 				submit(t, n, stream.Purge{})
-				if time.Sleep(time.Second); n.Engine.Reclaimer().Backlog().Purged != before {
+				time.Sleep(time.Second)
+				synctest.Wait() // A round that is due at the same instant would otherwise count together with the next one.
+				if n.Engine.Reclaimer().Backlog().Purged != before {
 					rounds++
 				}
 			}
