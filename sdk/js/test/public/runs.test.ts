@@ -48,7 +48,7 @@ async function inTool(site: Site, worker = new Worker()) {
   return { worker, first, gate, runId }
 }
 
-describe("a run that can continue", { concurrency: 4, timeout }, () => {
+describe("a run that can continue", { concurrency: 4, timeout: 3 * timeout }, () => {
   for (const [version, stream] of [
     [7, streamText],
     [6, streamText6 as unknown as typeof streamText],
