@@ -20,7 +20,7 @@ type local struct{ *Node }
 func (n local) HasReaders() bool { return n.Machine.HasWatchers() }
 
 // UsedLevel returns the feature level of the database.
-func (n local) UsedLevel() byte { return n.Engine.Globals().Level }
+func (n local) UsedLevel() byte { return n.Machine.UsedLevel() }
 
 // ReachesTier reports whether this node has found the object store at its last check.
 func (n local) ReachesTier() bool { return n.Tier.ReachesStore() }
