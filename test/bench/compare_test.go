@@ -138,6 +138,16 @@ func comparison(row row, v value, before, after series) string {
 	return tableLine([]string{row.name, after.server, v.describe(before.median(v)), v.describe(after.median(v)), ratio})
 }
 
+func TestEachComparedServerCanRunABaseline(t *testing.T) {
+	for _, row := range allRows() {
+		for _, name := range row.servers {
+			if !row.ownBaseline && isMainstem(name) && starter(name, "baseline") == nil {
+				t.Errorf("%s: %s cannot start another program", row.name, name)
+			}
+		}
+	}
+}
+
 func TestComparisonPairsEachServerWithItsBaseline(t *testing.T) {
 	of := func(server string, p50 float64) series {
 		return series{server: server, samples: []sample{{Result: &bench.Result{

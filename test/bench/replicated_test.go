@@ -52,8 +52,8 @@ func replicatedSection() section {
 	}}
 }
 
-func startWithIDs(t *testing.T) running {
-	s := starter(delayedNodes, "")(t)
+func startWithIDs(t *testing.T, program string) running {
+	s := startDelayed(t, program, false)
 	s.loadFlags = append(s.loadFlags, "-ids")
 	return s
 }

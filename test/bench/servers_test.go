@@ -30,7 +30,7 @@ type server struct {
 type startFunc func(t *testing.T) running
 
 // starter returns a function that starts a program of Mainstem with the nodes of a server. An empty
-// program means harness.Binary.
+// program means harness.Binary. The result is nil for a server that only runs that program.
 func starter(server, program string, args ...string) startFunc {
 	if at := slices.IndexFunc(ways, func(w way) bool { return w.name == server }); at >= 0 {
 		return func(t *testing.T) running { return ways[at].start(t, program) }
@@ -40,14 +40,18 @@ func starter(server, program string, args ...string) startFunc {
 		return func(t *testing.T) running { return startOne(t, program, args...) }
 	case delayedNodes, delayedWithKey:
 		return func(t *testing.T) running { return startDelayed(t, program, server == delayedWithKey) }
+	case delayedWithIDs:
+		return func(t *testing.T) running { return startWithIDs(t, program) }
 	case nodesWithRule:
 		return func(t *testing.T) running { return startWithRule(t, program) }
+	case threeNodes:
+		return func(t *testing.T) running { return startThree(t, program, args...) }
 	case withTier:
 		return func(t *testing.T) running {
 			return startOne(t, program, "--tier-url", "file://"+tierFolder(t), "--tier-local-bytes", "1MiB")
 		}
 	}
-	return func(t *testing.T) running { return startThree(t, program, args...) }
+	return nil
 }
 
 // running is a server that accepts requests.
@@ -139,7 +143,7 @@ func servers(dir string) map[string]startFunc {
 
 		delayedNodes:       starter(delayedNodes, ""),
 		delayedWithKey:     starter(delayedWithKey, ""),
-		delayedWithIDs:     startWithIDs,
+		delayedWithIDs:     starter(delayedWithIDs, ""),
 		natsDurable:        natsStarter(syncAlways, 1),
 		natsDurableSharded: natsStarter(syncAlways, 3),
 		natsDefault:        natsStarter("", 1),
