@@ -25,6 +25,8 @@ func (w *worker) join(b *batch, count uint64) []*batch {
 		w.started++
 		return true
 	})
+	w.gatherer = nil
+	w.dispatch(w.now())
 	return b.joined
 }
 

@@ -30,6 +30,8 @@ type scheduler struct {
 	started   int             // the batches that have a slot
 	successes []time.Duration // when the recent fast, successful batches ended
 	askedAt   time.Duration   // the time of the last demand
+	// gatherer is the started batch that is about to gather queued ones into its call. Until then, they get no slots.
+	gatherer *batch
 }
 
 func (s *scheduler) active() int { return len(s.queue) + s.started }
@@ -75,7 +77,7 @@ func (w *worker) dispatch(now time.Duration) {
 	for len(w.queue) > 0 && (w.isWindingDown() || now-w.queue[0].since > consumerBeat) {
 		w.end(w.queue[0])
 	}
-	for !w.slots.isFull() {
+	for !w.slots.isFull() && w.gatherer == nil {
 		i := slices.IndexFunc(w.queue, w.slots.hasRoomFor)
 		if i < 0 {
 			return
@@ -83,6 +85,9 @@ func (w *worker) dispatch(now time.Duration) {
 		b := w.queue[i]
 		w.queue, w.slots.running[b.Stream], b.since = slices.Delete(w.queue, i, i+1), b, now
 		w.started++
+		if w.options.StreamsPerCall > 1 && b.Offset == "" && w.mayShareCall(b) && w.slots.strays[b.Stream] == nil {
+			w.gatherer = b
+		}
 		b.start()
 	}
 }
@@ -121,6 +126,9 @@ func (w *worker) end(b *batch) {
 	}
 	now := w.now()
 	b.hasEnded, w.endAt = true, min(w.endAt, now)
+	if w.gatherer == b {
+		w.gatherer = nil
+	}
 	if w.slots.running[b.Stream] == b {
 		w.started--
 		w.slots.release(b)

@@ -17,6 +17,6 @@ async function insert(events) {
   )
 }
 
-const sizes = { batchSize: 1000, streamsPerCall: 250, concurrency: 4 }
+const sizes = { batchSize: 1000, streamsPerCall: 250 }
 const options = { shared: true, ...sizes, signal: stop.signal }
 await mainstem.consumeBatches("ledger", "deposits/**", insert, options)

@@ -51,6 +51,7 @@ var groupScenes = map[string]func(scene){
 	"delaysearch": scene.searchOutlastsChosenDelays,
 	"joined":      func(s scene) { s.callCoversSeveralStreams(100, 3, 6) },
 	"joinedfull":  func(s scene) { s.callCoversSeveralStreams(5, 9, 4) },
+	"joinedfirst": scene.callsFillBeforeSlots,
 	"joinedbad":   scene.joinedCallNarrowsDown,
 	"joineddelay": scene.joinedCallIsDelayed,
 	"joinedhung":  scene.joinedCallTimesOut,

@@ -48,6 +48,18 @@ func (s scene) callCoversSeveralStreams(batchSize, streamsPerCall, wantSize int)
 	}
 }
 
+// Free slots must not take the streams that fit into one call.
+func (s scene) callsFillBeforeSlots() {
+	ends := s.appendPairs(6)
+	s.start(consumerSettings{Concurrency: 16, BatchSize: 100, StreamsPerCall: 4}, nil)
+	s.equal("the messages", s.awaitPairs(ends), []int{0, 1, 10, 11, 20, 21, 30, 31, 40, 41, 50, 51})
+	var sizes []int
+	for _, e := range s.of("call", "") {
+		sizes = append(sizes, len(e.Messages))
+	}
+	s.equal("the sizes of the calls", slices.Sorted(slices.Values(sizes)), []int{4, 8})
+}
+
 func (s scene) joinedCallNarrowsDown() {
 	ends := s.appendPairs(3)
 	s.start(consumerSettings{Concurrency: 1, BatchSize: 8, StreamsPerCall: 4}, func(e consumerEvent) bool {

@@ -13,6 +13,8 @@ export class Scheduler {
   readonly #slots: Slots
   readonly #streamsPerCall: number
   #running = 0
+  // The started batch that is about to gather queued ones into its call. Until then, they get no slots.
+  #gatherer: LeasedBatch | undefined
   // When the recent fast, successful batches ended.
   #successes: number[] = []
   #askedAt = 0
@@ -42,10 +44,13 @@ export class Scheduler {
 
   fill(): void {
     for (const batch of this.queued.keys()) {
-      if (this.#slots.isFull) return
+      if (this.#slots.isFull || this.#gatherer) return
       if (!this.#slots.take(batch)) continue
       this.queued.delete(batch)
       this.#running++
+      const { stream, messages } = batch.grant
+      const gathers = this.#streamsPerCall > 1 && messages && batch.mayShareCall && !this.#slots.hasStray(stream)
+      if (gathers) this.#gatherer = batch
       void batch.run()
     }
   }
@@ -62,6 +67,8 @@ export class Scheduler {
       joined.push(batch)
       room -= count
     }
+    this.#gatherer = undefined
+    this.fill()
     return joined
   }
 
@@ -76,6 +83,7 @@ export class Scheduler {
   remove(batch: LeasedBatch, now: number): void {
     if (batch.next === batch.grant.next_index && now - batch.startedAt < times.momentMs) this.#successes.push(now)
     if (this.queued.delete(batch)) return
+    if (batch === this.#gatherer) this.#gatherer = undefined
     this.#running--
     this.#slots.release(batch)
     // Cancellations come in groups, and the next batch may be among them. The worker fills the slot afterwards.

@@ -17,6 +17,8 @@ class Scheduler:
         # The batches that wait for a slot, oldest first, with their arrival times.
         self.queued: dict[LeasedBatch, float] = {}
         self._running = 0
+        # The started batch that is about to gather queued ones into its call. Until then, they get no slots.
+        self._gatherer: LeasedBatch | None = None
         self._slots = slots
         self._streams_per_call = streams_per_call
         # When the recent fast, successful batches ended.
@@ -37,12 +39,15 @@ class Scheduler:
         return max(0, min(wanted - len(self.queued), LEASES_MAX - len(self)))
 
     def fill(self) -> None:
-        while not self._slots.is_full():
+        while not (self._slots.is_full() or self._gatherer):
             batch = next(filter(self._slots.take, self.queued), None)
             if not batch:
                 return
             del self.queued[batch]
             self._running += 1
+            is_ready = "messages" in batch.grant and not self._slots.has_stray(batch.stream)
+            if self._streams_per_call > 1 and is_ready and batch.may_share_call():
+                self._gatherer = batch
             batch.start()
 
     def join(self, room: int) -> list[LeasedBatch]:
@@ -57,6 +62,8 @@ class Scheduler:
                 self._running += 1
                 joined.append(batch)
                 room -= count
+        self._gatherer = None
+        self.fill()
         return joined
 
     def requeue(self, batch: LeasedBatch) -> None:
@@ -69,6 +76,8 @@ class Scheduler:
     def remove(self, batch: LeasedBatch, now: float) -> None:
         if batch.next == batch.grant["next_index"] and now - batch.started_at < _times.ACK_SECONDS:
             self._successes.append(now)
+        if batch is self._gatherer:
+            self._gatherer = None
         if self.queued.pop(batch, None) is None:
             self._running -= 1
             self._slots.release(batch)
