@@ -56,14 +56,16 @@ func (c *chunkReader) read(engine *storage.Engine) error {
 			more = c.readBlocks(c.blocks[i:], end)
 		} else {
 			engine.ReadAhead(incarnation, c.pos, min(end, c.pos+2*uint64(max(c.limit, 0)))) // this chunk and the next
-			records := engine.Records
-			if end-c.pos <= shortReadBytes {
-				records = engine.FewRecords
-			}
-			err := records(incarnation, c.pos, func(start uint64, value []byte) bool {
+			visit := func(start uint64, value []byte) bool {
 				more = c.readRecord(start, end, value)
 				return more && c.pos < end
-			})
+			}
+			var err error
+			if end-c.pos <= shortReadBytes {
+				err = engine.FewRecords(incarnation, c.pos, end, visit)
+			} else {
+				err = engine.Records(incarnation, c.pos, visit)
+			}
 			if err != nil {
 				return fmt.Errorf("read incarnation %d at %d: %w", incarnation, c.pos, err)
 			}

@@ -373,30 +373,50 @@ func TestEngineRunsInSynctestBubble(t *testing.T) {
 	})
 }
 
-func TestFewRecordsFindsWhatRecordsFinds(t *testing.T) {
-	const count, length = fewRecordsMax + 2, 3
+// openWithRecords stores count records of the same length in incarnation 1. The first one begins at length.
+func openWithRecords(t *testing.T, count, length uint64) *Engine {
 	e := openTest(t, vfs.NewMem())
 	commit(t, e, 1, func(b *Batch) {
 		appends := []stream.StoredAppend{{Data: make([]byte, length)}}
-		for i := range uint64(count) {
+		for i := range count {
 			b.PutRecord(1, (i+1)*length, stream.AppendRecordHeader(nil, appends), appends[0].Data)
 		}
 	})
+	return e
+}
+
+func TestFewRecordsFindsWhatRecordsFinds(t *testing.T) {
+	const count, length = fewRecordsMax + 2, 3
+	e := openWithRecords(t, count, length)
 	for pos := range uint64((count + 2) * length) {
 		for _, limit := range []int{1, fewRecordsMax, count + 1} {
-			var starts [2][]uint64
-			for i, read := range []func(uint64, uint64, func(uint64, []byte) bool) error{e.FewRecords, e.Records} {
-				err := read(1, pos, func(start uint64, _ []byte) bool {
-					starts[i] = append(starts[i], start)
-					return len(starts[i]) < limit
-				})
-				if err != nil {
+			for _, end := range []uint64{pos, (count + 1) * length} {
+				var got, want []uint64
+				collect := func(starts *[]uint64) func(uint64, []byte) bool {
+					return func(start uint64, _ []byte) bool {
+						*starts = append(*starts, start)
+						return len(*starts) < limit
+					}
+				}
+				if err := errors.Join(e.FewRecords(1, pos, end, collect(&got)), e.Records(1, pos, collect(&want))); err != nil {
 					t.Fatal(err)
 				}
+				if !slices.Equal(got, want) {
+					t.Errorf("up to %d records from %d to %d: got %v, want %v", limit, pos, end, got, want)
+				}
 			}
-			if !slices.Equal(starts[0], starts[1]) {
-				t.Errorf("up to %d records from %d: got %v, want %v", limit, pos, starts[0], starts[1])
-			}
+		}
+	}
+}
+
+func TestFewRecordsSeeksEarlyIfLookupsCannotReachTheEnd(t *testing.T) {
+	const length = 3
+	for count, want := range map[uint64]int{1: 1, fewRecordsMax: fewRecordsMax, fewRecordsMax + 1: 2} {
+		e, end, reads := openWithRecords(t, count, length), (count+1)*length, 0
+		e.cfg.CountWork = func(Work) { reads++ }
+		err := e.FewRecords(1, length, end, func(start uint64, _ []byte) bool { return start+length < end })
+		if err != nil || reads != want {
+			t.Errorf("%d records: got %d lookups and seeks, %v, want %d", count, reads, err, want)
 		}
 	}
 }

@@ -115,12 +115,13 @@ func (e *Engine) Records(incarnation, pos uint64, fn func(start uint64, value []
 // fewRecordsMax is about the number of tables that a range seek visits under load.
 const fewRecordsMax = 8
 
-// FewRecords is Records for a short read. It looks up the first records by their exact keys, and so loads only their
-// blocks. A range seek loads a block of each table that spans the stream, even if the records are still in memory.
+// FewRecords is Records for a short read that is expected to stop at end. It looks up the first records by their exact keys, and
+// so loads only their blocks. A range seek loads a block of each table that spans the stream, even if the records are still in
+// memory. It takes over once the rest has room for more records of the same size than lookups remain.
 // The records can be of different states of the database.
-func (e *Engine) FewRecords(incarnation, pos uint64, fn func(start uint64, value []byte) (more bool)) error {
+func (e *Engine) FewRecords(incarnation, pos, end uint64, fn func(start uint64, value []byte) (more bool)) error {
 	next, more := pos, true
-	err := e.withBodies(func(in *instance, bodies *resolver) (err error) {
+	err := e.withBodies(func(in *instance, bodies *resolver) error {
 		visit := func(stored []byte) error {
 			value, err := bodies.resolve(stored)
 			if err != nil {
@@ -131,10 +132,13 @@ func (e *Engine) FewRecords(incarnation, pos uint64, fn func(start uint64, value
 			return err
 		}
 		var key [dataKeyLen]byte
-		for i, isFound := 0, true; i < fewRecordsMax && isFound && more && err == nil; i++ {
-			isFound, err = e.peek(in, appendDataKey(key[:0], incarnation, next), visit)
+		for left := uint64(fewRecordsMax - 1); ; left-- {
+			start := next
+			isFound, err := e.peek(in, appendDataKey(key[:0], incarnation, start), visit)
+			if err != nil || !isFound || !more || left == 0 || end > next+left*(next-start) {
+				return err
+			}
 		}
-		return err
 	})
 	if err != nil || !more {
 		return wrapError("read records", e.cfg.Dir, err)
