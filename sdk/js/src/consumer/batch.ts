@@ -12,7 +12,7 @@ import { times } from "../times.ts"
 import { type Failure, failureOf, RetryAfterError } from "./failure.ts"
 import { cancelCall, type Consumer, type MessageInfo, messageInfo, report, usesSignal } from "./handler.ts"
 import type { Policy } from "./policy.ts"
-import { appendTimes, endOfAppend, type Grant, readGrant } from "./reads.ts"
+import { appendTime, endOfAppend, type Grant, readGrant } from "./reads.ts"
 import type { Slots } from "./slots.ts"
 
 export interface Ack {
@@ -69,7 +69,6 @@ export class LeasedBatch {
   // The timeout of the running call, or its grace period after a cancellation.
   #timer: ReturnType<typeof setTimeout> | undefined
   #reads: AbortController | undefined
-  #appendTimes: Date[] | undefined
 
   constructor(consumer: Consumer, owner: Owner, grant: Grant) {
     this.#consumer = consumer
@@ -222,7 +221,7 @@ export class LeasedBatch {
   #infoAt(index: number): MessageInfo {
     const { stream, index: first, next_index, key_prefix, up_to_date, attempt, crashes } = this.grant
     const upToDate = !!up_to_date && index === next_index - 1
-    const appendedAt = (this.#appendTimes ??= appendTimes(this.grant))[index - first]
+    const appendedAt = appendTime(this.grant, index)
     if (index > first) return messageInfo(stream, index, key_prefix, appendedAt, upToDate, 1)
     return messageInfo(stream, index, key_prefix, appendedAt, upToDate, attempt, crashes)
   }

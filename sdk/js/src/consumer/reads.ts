@@ -24,15 +24,16 @@ export interface Grant {
 // The largest `limit` of a request with view=appends.
 const describedMax = 1000
 
-/** Returns the append time of each message of a grant. */
-export function appendTimes({ times = [], next_index }: Grant): Date[] {
-  const dates: Date[] = []
-  for (const [i, [from, ms]] of times.entries()) {
-    const date = new Date(ms)
-    const end = times[i + 1]?.[0] ?? next_index
-    for (let index = from; index < end; index++) dates.push(date)
+/** Returns the append time of a message of a grant. */
+export function appendTime({ times }: Grant, index: number): Date | undefined {
+  if (!times) return undefined
+  let first = 0
+  for (let last = times.length - 1; first < last;) {
+    const middle = (first + last + 1) >> 1
+    if (times[middle]![0] <= index) first = middle
+    else last = middle - 1
   }
-  return dates
+  return new Date(times[first]![1])
 }
 
 /** Returns the first messages of a grant that has only their offset. */
