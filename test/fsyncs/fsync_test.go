@@ -3,6 +3,7 @@ package fsyncs
 import (
 	"bytes"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -115,33 +116,50 @@ func startTraced(t *testing.T, c *harness.Cluster, trace string) *harness.Proces
 }
 
 // appendMarkers appends messages with unique text, one after the other, to each node in turn. It
-// returns the texts.
+// returns the texts of the acknowledged ones.
 func appendMarkers(t *testing.T, c *harness.Cluster) []string {
 	t.Helper()
-	if a, err := c.Nodes[0].Client().Create("traced", harness.Headers("Content-Type", text), ""); err != nil ||
-		a.Status != 201 {
-		t.Fatalf("create: %s, %v", a, err)
-	}
 	var clients []*harness.Client
 	for _, n := range c.Nodes {
 		clients = append(clients, n.Client())
 	}
+	plain := harness.Headers("Content-Type", text)
+	repeat(t, "create", func() (harness.Answer, error) { return clients[0].Create("traced", plain, "") })
 	var markers []string
+	sent := 0
 	for i := range tracedAppends {
-		marker := fmt.Sprintf("marked-append-%04d;", i)
-		a, err := clients[i%len(clients)].Append("traced", harness.Headers("Content-Type", text), marker)
-		if err != nil || a.Status != 204 {
-			t.Fatalf("append %s: %s, %v", marker, a, err)
-		}
+		var marker string
+		repeat(t, "append", func() (harness.Answer, error) {
+			sent++
+			marker = fmt.Sprintf("marked-append-%04d;", sent)
+			return clients[i%len(clients)].Append("traced", plain, marker)
+		})
 		markers = append(markers, marker)
 		time.Sleep(tracedPause)
 	}
 	// A client can receive a response before strace has recorded the end of its write. The node serves the next
 	// request of the connection only afterwards.
 	for _, client := range clients {
-		if a, err := client.Head("traced", nil); err != nil || a.Status != 200 {
-			t.Fatalf("head: %s, %v", a, err)
-		}
+		repeat(t, "head", func() (harness.Answer, error) { return client.Head("traced", nil) })
 	}
 	return markers
+}
+
+// repeat sends a request until it succeeds. All nodes wait whenever strace waits for a processor, so on a busy machine
+// their timeouts can expire. The resulting 503 acknowledges nothing. Any other refusal fails the test.
+func repeat(t *testing.T, what string, send func() (harness.Answer, error)) {
+	t.Helper()
+	harness.Eventually(t, time.Minute, what, func() error {
+		a, err := send()
+		switch {
+		case err != nil:
+			return err
+		case a.Status == http.StatusServiceUnavailable:
+			t.Logf("%s is repeated after %s", what, a)
+			return &harness.Refused{Answer: a}
+		case a.Status >= http.StatusMultipleChoices:
+			t.Fatalf("%s: %s", what, a)
+		}
+		return nil
+	})
 }
