@@ -387,8 +387,9 @@ describe("a server with createChatHandler", { concurrency: true, timeout }, () =
       t.after(() => child.kill("SIGKILL"))
       const exited = once(child, "exit")
       child.on("message", (message) => messages.push(message as string))
-      const sent = (start: string) => until(start, () => messages.find((message) => message.startsWith(start)))
-      const slow = fetch(`http://127.0.0.1:${(await sent("port")).slice(5)}/slow`).then(
+      const sent = (start: string, limitMs?: number) =>
+        until(start, () => messages.find((message) => message.startsWith(start)), limitMs)
+      const slow = fetch(`http://127.0.0.1:${(await sent("port", timeout)).slice(5)}/slow`).then(
         (response) => response.text(),
         String,
       )

@@ -10,7 +10,7 @@ import { promisify } from "node:util"
 import type * as adapter from "../../src/adapters/ai-sdk.ts"
 import { type ConnectionOptions, Mainstem } from "../../src/index.ts"
 import "../times.ts"
-import { until } from "./support.ts"
+import { timeout, until } from "./support.ts"
 
 const program = join(import.meta.dirname, "../../../../bin/mainstem")
 export const directory = mkdtempSync(join(tmpdir(), "mainstem-sdk-"))
@@ -109,7 +109,7 @@ export async function startNode(
   child.unref()
   process.prependListener("exit", () => child.kill("SIGKILL"))
   const url = `http://${addr}`
-  await until("the single node", async () => (await status(url).catch(() => undefined))?.leader)
+  await until("the single node", async () => (await status(url).catch(() => undefined))?.leader, timeout)
   return url
 }
 
@@ -144,10 +144,11 @@ async function status(url: string) {
 
 /** Returns the leader, when the cluster tolerates its loss. */
 export function leader() {
-  return until("a leader and three voters", async () => {
+  const find = async () => {
     const all = await Promise.all(urls.map(status)).catch(() => [])
     return all.every((one) => one.failure_tolerance === 1) && nodes.find((node) => node.id === all[0]?.leader)
-  })
+  }
+  return until("a leader and three voters", find, timeout)
 }
 
 /** Kills the nodes that still run. */

@@ -91,7 +91,7 @@ describe("adapters", () => {
   async function askServer(subject: Subject, leaseSeconds = subject.leaseSeconds) {
     const id = unique()
     server.send({ ...subject, id, leaseSeconds } satisfies Answer)
-    await until("the first token", () => events.has(`started ${id}`))
+    await until("the first token", () => events.has(`started ${id}`), timeout)
     await listed(subject, id)
     const readers = range(0, 2).map(() => read(subject.connect().resume(id)))
     await Promise.all(readers.map((reader) => reader.reach(3)))

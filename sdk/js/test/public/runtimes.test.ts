@@ -81,7 +81,7 @@ describe("runtimes", { concurrency: true, timeout }, () => {
           stdio: ["ignore", "ignore", "inherit"],
         })
         process.on("exit", () => child.kill("SIGKILL"))
-        await until(name, () => call("").catch(() => assert.equal(child.exitCode, null)))
+        await until(name, () => call("").catch(() => assert.equal(child.exitCode, null)), timeout)
       })
       after(() => child.kill("SIGKILL"))
 

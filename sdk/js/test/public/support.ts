@@ -1,12 +1,13 @@
 import { setTimeout as sleep } from "node:timers/promises"
 import { readableOf } from "./streams.ts"
 
-/** Returns the first result of `check` that is truthy. */
+/** Returns the first result of `check` that is truthy. To wait for the start of a process, pass `timeout`. */
 export async function until<T>(
   what: string,
   check: () => T | Promise<T>,
+  limitMs = 20_000,
 ): Promise<Exclude<T, false | undefined | null>> {
-  for (const deadline = Date.now() + 20_000; Date.now() < deadline; await sleep(25)) {
+  for (const deadline = Date.now() + limitMs; Date.now() < deadline; await sleep(25)) {
     const result = await check()
     if (result) return result as Exclude<T, false | undefined | null>
   }
@@ -108,7 +109,8 @@ export function aborted(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => (signal.aborted ? resolve() : signal.addEventListener("abort", () => resolve())))
 }
 
-export const timeout = 60_000
+/** Ends a test or a suite that hangs. Beside the other suites, a process can get a tenth of a core. */
+export const timeout = 240_000
 
 /** The models of all adapters run at once. If they are faster than a busy machine, their readers never catch up. */
 export const tokenPause = 300
