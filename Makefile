@@ -324,8 +324,9 @@ bench: build ## install other servers, measure, and write docs/benchmarks.md (ab
 # The tests that call harness.Speed.
 LIMITS := FailoverTime RollingRestart ShutdownLeader InstallSnapshot OtherClientsWorkDuringAttacks LongHistory \
   ConsoleUnderLoad ReadersGetTheWillOfAKilledWriter ErasesBesideASteadyLoad ANodeWith256MiBCarries300Answers \
-  AMemberReturnsFromTheLogAfterTenMinutes BatchesDrainABacklogTenTimesAsFast BatchesAcrossStreamsAreFourTimesAsFast
-bench-limits: build npm-packages ## check the limits of speed for failovers, returns, stops, attacks, erases, the tier, a small node, batch handlers and the console (about 70 minutes, on a quiet machine)
+  AMemberReturnsFromTheLogAfterTenMinutes BatchesDrainABacklogTenTimesAsFast BatchesAcrossStreamsAreFourTimesAsFast \
+  WaitingTimersCostAnIdleNodeNothing
+bench-limits: build npm-packages ## check the limits of speed for failovers, returns, stops, attacks, erases, the tier, a small node, batch handlers, timers and the console (about 90 minutes, on a quiet machine)
 	$(GO) test -count=1 -timeout 90m -v -p 1 ./test ./test/attack ./test/s3 ./test/apps ./test/bench -e2e -speed \
 	  -run "^Test($$(echo $(LIMITS) | tr ' ' '|'))$$" $(FLAGS)
 
