@@ -334,11 +334,14 @@ function mastra(mainstem: Mainstem | undefined, settings: Settings): Application
     return agentsAlone.get(runId)!
   }
   async function* tokens(run: Promise<Pick<DurableAgentStreamResult, "output">>) {
+    let reason = "no finish event"
     for await (const chunk of (await run).output.fullStream) {
       settings.observe?.("page", chunk.type)
       if (chunk.type === "error") throw new Error((chunk.payload.error as Error).message)
       if (chunk.type === "text-delta") yield chunk.payload.text
+      if (chunk.type === "finish") reason = chunk.payload.stepResult.reason
     }
+    if (!["stop", "abort"].includes(reason)) throw new Error(`Mastra has ended the answer with ${reason}`)
   }
   return {
     ask: (runId, model) => tokens(agent(runId, model).stream("Hi", { runId })),
