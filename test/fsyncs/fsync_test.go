@@ -124,15 +124,21 @@ func appendMarkers(t *testing.T, c *harness.Cluster) []string {
 		clients = append(clients, n.Client())
 	}
 	plain := harness.Headers("Content-Type", text)
-	repeat(t, "create", func() (harness.Answer, error) { return clients[0].Create("traced", plain, "") })
-	var markers []string
+	// Each attempt has its own name or text, because the one before it may have taken effect.
+	var name string
 	sent := 0
+	repeat(t, "create", http.StatusCreated, func() (harness.Answer, error) {
+		sent++
+		name = fmt.Sprint("traced-", sent)
+		return clients[0].Create(name, plain, "")
+	})
+	var markers []string
 	for i := range tracedAppends {
 		var marker string
-		repeat(t, "append", func() (harness.Answer, error) {
+		repeat(t, "append", http.StatusNoContent, func() (harness.Answer, error) {
 			sent++
 			marker = fmt.Sprintf("marked-append-%04d;", sent)
-			return clients[i%len(clients)].Append("traced", plain, marker)
+			return clients[i%len(clients)].Append(name, plain, marker)
 		})
 		markers = append(markers, marker)
 		time.Sleep(tracedPause)
@@ -140,25 +146,23 @@ func appendMarkers(t *testing.T, c *harness.Cluster) []string {
 	// A client can receive a response before strace has recorded the end of its write. The node serves the next
 	// request of the connection only afterwards.
 	for _, client := range clients {
-		repeat(t, "head", func() (harness.Answer, error) { return client.Head("traced", nil) })
+		repeat(t, "head", http.StatusOK, func() (harness.Answer, error) { return client.Head(name, nil) })
 	}
 	return markers
 }
 
-// repeat sends a request until it succeeds. All nodes wait whenever strace waits for a processor, so on a busy machine
-// their timeouts can expire. The resulting 503 acknowledges nothing. Any other refusal fails the test.
-func repeat(t *testing.T, what string, send func() (harness.Answer, error)) {
+// repeat sends a request again after each 503, and then expects the status want. All nodes wait whenever strace waits
+// for a processor, so on a busy machine their timeouts can expire. A 503 acknowledges nothing.
+func repeat(t *testing.T, what string, want int, send func() (harness.Answer, error)) {
 	t.Helper()
 	harness.Eventually(t, time.Minute, what, func() error {
 		a, err := send()
-		switch {
-		case err != nil:
-			return err
-		case a.Status == http.StatusServiceUnavailable:
+		if a.Status == http.StatusServiceUnavailable {
 			t.Logf("%s is repeated after %s", what, a)
 			return &harness.Refused{Answer: a}
-		case a.Status >= http.StatusMultipleChoices:
-			t.Fatalf("%s: %s", what, a)
+		}
+		if err != nil || a.Status != want {
+			t.Fatalf("%s: %s, %v", what, a, err)
 		}
 		return nil
 	})

@@ -157,7 +157,7 @@ class Stage {
     assert.deepEqual(summary(messages), step.history)
     if (step.outcomes) assert.deepEqual(outcomes, step.outcomes)
     for (const [id, time] of Object.entries(step.times ?? {})) {
-      assert.equal(Math.abs(Date.now() - Date.parse(times[id]!)) < timeout ? "now" : (times[id] ?? null), time)
+      assert.equal(Math.abs(Date.now() - Date.parse(times[id]!)) < 60_000 ? "now" : (times[id] ?? null), time)
     }
     if (step.waiting) assert.deepEqual(summary(waiting), step.waiting)
     if (step.answering) assert.equal(answerId, this.#asked.get(step.answering)!.id)
