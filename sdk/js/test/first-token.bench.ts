@@ -14,10 +14,9 @@ Object.assign(usual, defaults)
 const rounds = Number(process.env.ROUNDS || 11)
 const latencyMs = Number(process.env.LATENCY_MS || 0)
 const delayMsMax = 25 + 2 * latencyMs
-type Variant = "history" | "newId" | "another ID" | "storedOnly"
+type Variant = "newId" | "another ID" | "storedOnly"
 const subjects: { framework: keyof typeof frameworks; variant?: Variant }[] = [
   { framework: "AI SDK" },
-  { framework: "AI SDK", variant: "history" },
   { framework: "TanStack AI" },
   { framework: "resumable-stream", variant: "newId" },
   { framework: "assistant-ui", variant: "newId" },
@@ -45,7 +44,7 @@ async function firstTokenMs(tokens: () => AsyncIterable<string>): Promise<number
 
 console.log(`| adapter | alone | with the adapter | difference |\n|---|---|---|---|`)
 for (const { framework, variant } of subjects) {
-  const settings = { leaseSeconds: 10, storedOnly: variant === "storedOnly", history: variant === "history" }
+  const settings = { leaseSeconds: 10, storedOnly: variant === "storedOnly" }
   const idOf = variant === "newId" ? newId : unique
   const times = { alone: [] as number[], adapted: [] as number[] }
   for (const round of range(-2, rounds)) {
