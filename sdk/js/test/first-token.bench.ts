@@ -7,6 +7,7 @@ import { newId } from "../src/adapters/new-ids.ts"
 import { connect } from "./public/cluster.ts"
 import { frameworks, type Model } from "./public/frameworks.ts"
 import { range, slowFetch, unique } from "./public/support.ts"
+import { median } from "./sections.bench.ts"
 import { defaults, usual } from "./times.ts"
 
 Object.assign(usual, defaults)
@@ -31,7 +32,6 @@ const model: Model = async function* () {
   yield await sleep(200, "first")
   yield await sleep(80, "second")
 }
-const median = (values: number[]) => values.sort((a, b) => a - b)[values.length >> 1]!
 const mainstem = connect({ fetch: slowFetch(latencyMs) })
 
 async function firstTokenMs(tokens: () => AsyncIterable<string>): Promise<number> {

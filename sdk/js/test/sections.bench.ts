@@ -7,7 +7,10 @@ import { join } from "node:path"
 const root = join(import.meta.dirname, "../../..")
 export const program = join(root, "bin/mainstem")
 
-export const median = (values: number[]): number => values.toSorted((a, b) => a - b)[values.length >> 1]!
+export function median(values: number[]): number {
+  const sorted = values.toSorted((a, b) => a - b)
+  return (sorted[(sorted.length - 1) >> 1]! + sorted[sorted.length >> 1]!) / 2
+}
 
 /** Describes the date, the program, the machine and its disk, like `origin` in test/bench. Call it before the load. */
 export function origin(): string {
