@@ -314,7 +314,7 @@ release: ## build programs, packages, image, chart, wheels and npm packages in d
 
 # ROUNDS replaces the number of rounds.
 benchmark = $(call suite,test/bench,-v -timeout 3h $(addprefix -rounds=,$(ROUNDS)) $(1))
-bench: build ## install other servers, measure, and write docs/benchmarks.md (about 90 minutes with the targets below, and then make bench-limits); ROUNDS=7 is more exact; SECTIONS=pattern writes only these sections; SECTIONS=Growth runs a load of 15 GB, which a whole run omits; ROWS=pattern only prints these loads
+bench: build ## install other servers, measure, and write docs/benchmarks.md (about two hours with the targets below, and then make bench-limits); ROUNDS=7 is more exact; SECTIONS=pattern writes only these sections; SECTIONS=Growth runs a load of 15 GB, which a whole run omits; ROWS=pattern only prints these loads
 	test/bench/setup.sh
 	@$(call benchmark,-e2e -run '^TestBenchmarks$$/($(ROWS))/($(SERVERS))' -sections '$(SECTIONS)')
 	@test -n "$(ROWS)$(SECTIONS)" || { node=$$(sdk/js/setup.sh node) && ROUNDS= "$$node" sdk/js/test/first-token.bench.ts; }

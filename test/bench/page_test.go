@@ -28,8 +28,8 @@ compare figures across machines; [measure your own](guides/capacity.md#measure-y
 ## Method
 
 **Compare the ratios.** Absolute values depend on the machine, whose CPUs and disk are shared by the client
-and all nodes. Unless stated otherwise, there is no network latency, and connections use HTTP/1.1 without TLS
-or credentials.
+and all nodes. Its cores are virtual, and their speed can change by a factor of two during a run. Unless stated
+otherwise, there is no network latency, and connections use HTTP/1.1 without TLS or credentials.
 
 - Servers run one at a time, in reverse order each round, and always start empty. Results are medians across
   rounds.
