@@ -301,6 +301,7 @@ soak-race: ##   all unit tests under the race detector (about 45 minutes)
 	$(RACE_ENV) $(GO) test -count=1 -timeout 90m $(RACE) $$($(GO) list ./... | grep -v '/test/sim$$')
 	$(RACE_ENV) $(GO) test -count=1 -timeout 90m $(RACE) -short ./test/sim
 soak-s3: build ##   a tier of 10 GiB, which needs 35 GiB of disk space (about 20 minutes)
+	test/s3/setup.sh
 	$(call soak,./test/s3 -parallel 8)
 
 mutants: build npm-packages ## check that the tests detect deliberate bugs (about 20 minutes)
@@ -327,6 +328,7 @@ LIMITS := FailoverTime RollingRestart ShutdownLeader InstallSnapshot OtherClient
   AMemberReturnsFromTheLogAfterTenMinutes BatchesDrainABacklogTenTimesAsFast BatchesAcrossStreamsAreFourTimesAsFast \
   WaitingTimersCostAnIdleNodeNothing
 bench-limits: build npm-packages ## check the limits of speed for failovers, returns, stops, attacks, erases, the tier, a small node, batch handlers, timers and the console (about 90 minutes, on a quiet machine)
+	test/s3/setup.sh
 	$(GO) test -count=1 -timeout 90m -v -p 1 ./test ./test/attack ./test/s3 ./test/apps ./test/bench -e2e -speed \
 	  -run "^Test($$(echo $(LIMITS) | tr ' ' '|'))$$" $(FLAGS)
 
