@@ -957,7 +957,10 @@ class Mainstem:
         labels: Labels | None,
         headers: Mapping[str, str] | None,
         content_type: str | None = None,
+        *,
+        first: bytes = b"",
     ) -> Callable[[], Coroutine[Any, Any, W]]:
+        """With `first` as its first content, the stream must be new. A lost response can then cause a conflict too."""
         content_type = _type_of(content_type, headers)
         last = [] if will is None else [encode_as(will, content_type)]
         lease = Lease(_whole_seconds("lease_seconds", lease_seconds), last, ttl_seconds, content_type=content_type)
@@ -965,7 +968,10 @@ class Mainstem:
 
         async def create() -> W:
             local = self._local
-            return kind(local.sharing, name, lease, await _put(local.connection, name, settings))
+            put = await _put(local.connection, name, settings, first)
+            if first and put.status != 201:
+                raise ConflictError(f"{name} exists. Delete the stream first.")
+            return kind(local.sharing, name, lease, put)
 
         return create
 
@@ -981,9 +987,9 @@ class Mainstem:
         return local
 
 
-async def _put(connection: Connection, name: str, settings: Mapping[str, str]) -> Response:
+async def _put(connection: Connection, name: str, settings: Mapping[str, str], body: bytes = b"") -> Response:
     try:
-        return await connection.stream(Request("PUT", connection.path_of(name), {**JSON, **settings}))
+        return await connection.stream(Request("PUT", connection.path_of(name), {**JSON, **settings}, body))
     except ConflictError as error:
         differs = error.reason == "CONFIG_MISMATCH" and "Stream-Closed" not in settings
         if not differs or error.cause_code != "CLOSED":

@@ -142,16 +142,11 @@ class Resumable:
         """Replaces the earlier answer. Of two concurrent requests, the one that comes last remains."""
         kind = "application/octet-stream"
         arguments = name, None, self._lease_seconds, self._ttl_seconds, None, None, kind
+        create = self._mainstem._prepare_writer(InnerWriter, *arguments, first=head)
         while True:
             await self._mainstem.delete(name)
             with suppress(ConflictError, NotFoundError):
-                writer = await self._mainstem._prepare_writer(InnerWriter, *arguments)()
-                try:
-                    if await writer.claim(head):
-                        return writer
-                except BaseException:
-                    writer.end_heartbeats()
-                    raise
+                return await create()
             await asyncio.sleep(_times.BACKOFF_SECONDS)
 
     async def _stop(self, name: str, send: Send) -> None:

@@ -76,6 +76,44 @@ async def test_stop_or_next_request_ends_the_route(wrap: Any, is_replaced: bool)
     assert (model.runs, model.background_tasks) == (["interrupted"], 1)
 
 
+@pytest.mark.parametrize("is_replacing", [False, True])
+async def test_response_waits_for_two_requests(wrap: Any, proxy: Proxy, connect: Connect, is_replacing: bool) -> None:
+    waited_for = []
+    if is_replacing:
+        await ask(wrap(streaming([b"data: <7>\n\n"]), mainstem=connect()))
+
+    async def handle(request: Any) -> Any:
+        if not asked.status:
+            waited_for.append(request.method)
+        return await proxy.forward(request)
+
+    proxy.handle = handle
+    asked = ask(wrap(streaming([b"data: <0>\n\n"]), mainstem=connect(proxy.url)))
+    assert numbers((await asked).body) == [0] and waited_for == ["DELETE", "PUT"]
+    assert (await Call(wrap(mainstem=connect()), RESUME)).body == asked.body
+
+
+async def test_answer_is_stored_once_if_responses_are_lost(wrap: Any, proxy: Proxy, connect: Connect) -> None:
+    proxy.lose_responses()
+    asked = await ask(wrap(chat_app(Model(10)), mainstem=connect(proxy.url)))
+    assert numbers(asked.body) == [*range(10)]
+    assert (await Call(wrap(mainstem=connect()), RESUME)).body == asked.body
+
+
+async def test_answer_does_not_join_a_stream_that_overtakes_it(wrap: Any, proxy: Proxy, connect: Connect) -> None:
+    model, others = Model(1), []
+
+    async def handle(request: Any) -> Any:
+        if request.method == "PUT" and not others:
+            others.append(await with_tokens(ask(wrap(chat_app(model), mainstem=connect())), 1))
+        return await proxy.forward(request)
+
+    proxy.handle = handle
+    asked = await ask(wrap(streaming([b"data: <7>\n\n"]), mainstem=connect(proxy.url)))
+    assert (await Call(wrap(mainstem=connect()), RESUME)).body == asked.body and numbers(asked.body) == [7]
+    assert b"event: stopped" in (await others[0]).body
+
+
 async def test_only_the_owner_reaches_an_answer(wrap: Any, client: Mainstem) -> None:
     with pytest.raises(TypeError, match="owner"):
         Resumable(None, mainstem=client, paths=["/chat"])
