@@ -173,7 +173,8 @@ func TestWaitingTimersCostAnIdleNodeNothing(t *testing.T) {
 		t.Skip("needs -soak")
 	}
 	const orders, window, memoryMax = 20_000, 20 * time.Second, 512 << 20
-	n := harness.StartCluster(t, 1).Leader()
+	// By default, the first scrub begins after six minutes, and would count in only one of the measurements.
+	n := harness.StartCluster(t, 1, "--scrub-interval", "24h").Leader()
 	read := func(name string) float64 {
 		value, err := metric(n, name)
 		if err != nil {
