@@ -13,7 +13,7 @@ const (
 	// OldestFeatureLevel is the floor for stored data: this version opens the data and applies the log of every level.
 	OldestFeatureLevel = 1
 	// FeatureLevel is the feature level of this version.
-	FeatureLevel = 14
+	FeatureLevel = 15
 	// OldestPeerFeatureLevel is the floor for running members: the level of the previous release. A cluster can hold it,
 	// and that release must then be able to use everything that this version stores.
 	OldestPeerFeatureLevel = 13
