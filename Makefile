@@ -92,7 +92,7 @@ PACKAGE_TEST := GOGC=300 $(TEST)
 suite = $(TEST) -C $(1) $(2) $(FLAGS)
 
 # The folders of make test-e2e.
-E2E := test test/clients test/fsyncs test/subscriptions
+E2E := test/e2e test/clients test/fsyncs test/subscriptions
 # Runs some of them at the same time: $(call suites,DIRECTORIES,FLAGS). They share the slots of harness.Parallel.
 suites = +$(MAKE) --no-print-directory --keep-going -j $(addprefix suite@,$(subst /,@,$(1))) SUITE_FLAGS='$(2)'
 suite@%:
@@ -113,7 +113,7 @@ quick-go:
 	@$(PACKAGE_TEST) -short -timeout 20m -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) \
 	  ./test/sim ./test/public ./test/source $(PRODUCT) $(FLAGS)
 quick-nodes:
-	@$(call suites,test test/clients,-e2e -short -timeout 20m)
+	@$(call suites,test/e2e test/clients,-e2e -short -timeout 20m)
 quick-manual:
 	@$(call suite,test/manual,-e2e -short -timeout 20m)
 
@@ -265,7 +265,7 @@ STEADY := '^Test(ExpiredRunsLeaveNothing|MessageIDsOutlastRetention|ErasesBeside
 soak-e2e: build npm-packages ##   the end-to-end tests with a backup of 1 GiB and a snapshot of 2 GiB (about 20 minutes)
 	$(call soak,$(addprefix ./,$(E2E)) -skip $(STEADY))
 soak-steady: build ##   a million runs that expire, a million timers, two million message IDs, erases beside a steady load, and members that miss ten minutes or 2 GiB (about 40 minutes)
-	$(call soak,./test -run $(STEADY))
+	$(call soak,./test/e2e -run $(STEADY))
 soak-everything: build ##   an age limit, message IDs, a consumer group and live readers at half the peak rate (about 35 minutes)
 	test/bench/setup.sh
 	$(call soak,./test/bench -run TestEverythingOnLevelsOff)
@@ -329,7 +329,7 @@ LIMITS := FailoverTime RollingRestart ShutdownLeader InstallSnapshot OtherClient
   WaitingTimersCostAnIdleNodeNothing
 bench-limits: build npm-packages ## check the limits of speed for failovers, returns, stops, attacks, erases, the tier, a small node, batch handlers, timers and the console (about 90 minutes, on a quiet machine)
 	test/s3/setup.sh
-	$(GO) test -count=1 -timeout 90m -v -p 1 ./test ./test/attack ./test/s3 ./test/apps ./test/bench -e2e -speed \
+	$(GO) test -count=1 -timeout 90m -v -p 1 ./test/e2e ./test/attack ./test/s3 ./test/apps ./test/bench -e2e -speed \
 	  -run "^Test($$(echo $(LIMITS) | tr ' ' '|'))$$" $(FLAGS)
 
 bench-appends: build ## compare the CPU time of append in both packages with the clients of NATS, and write this section of docs/benchmarks.md (four minutes)
