@@ -305,16 +305,16 @@ func (c *Client) DeleteIfMatch(ctx context.Context, name, tail string) error {
 	return err
 }
 
-// DeleteByKey deletes the stream of the message with this MessageInfo.Key. If that stream is gone, the call succeeds,
-// and leaves a new stream of the same name alone.
+// DeleteByKey deletes the stream of the message with this MessageInfo.Key, but never a later message. If the stream has
+// one, the call only trims it through the key. If the stream is gone, the call succeeds, and leaves a new stream of the
+// same name alone.
 func (c *Client) DeleteByKey(ctx context.Context, key string) error {
 	message, ok := stream.ParseMessageKey(key)
 	if !ok {
 		return fmt.Errorf("%w: %q is not the key of a message", ErrInvalid, key)
 	}
-	condition := http.Header{"Stream-Incarnation": {strconv.FormatUint(message.Incarnation, 10)}}
-	_, err := c.change(ctx, string(message.Stream), request{method: http.MethodDelete, header: condition, idempotent: true})
-	if errors.Is(err, ErrNotFound) || responseIn(err).Reason == "STREAM_REPLACED" {
+	_, err := c.patch(ctx, string(message.Stream), http.Header{"Stream-Earliest-Offset": {Through(key)}, "Stream-Delete-If-Empty": {"true"}})
+	if errors.Is(err, ErrNotFound) {
 		return nil
 	}
 	return err

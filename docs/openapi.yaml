@@ -497,6 +497,10 @@ paths:
           in: header
           description: Where the remaining data begins, as an offset, `index:N` or `through:KEY`.
           schema: {type: string}
+        - name: Stream-Delete-If-Empty
+          in: header
+          description: Deletes the stream if Stream-Earliest-Offset is its end.
+          schema: {type: boolean, const: true}
         - name: Stream-Erase
           in: header
           description: Removes the data of a deleted stream that forks still use.

@@ -48,6 +48,11 @@ func (s *Server) patch(c *request.Context) error {
 		return err
 	}
 	h := c.Request().Header
+	if h[header.DeleteIfEmpty] != nil {
+		if err := checkDeleteIfEmpty(h, condition); err != nil {
+			return err
+		}
+	}
 	if h[header.Labels] != nil {
 		return s.setLabels(c, name, condition)
 	}
@@ -111,6 +116,8 @@ func auditPatch(c *request.Context) (action string, attrs []any) {
 		return "", nil
 	case h[header.Erase] != nil:
 		return "erase", nil
+	case h[header.DeleteIfEmpty] != nil:
+		return "delete", nil
 	case h[header.EarliestOffset] != nil:
 		return "trim", nil
 	}
@@ -119,7 +126,8 @@ func auditPatch(c *request.Context) (action string, attrs []any) {
 
 const trimRemedy = "send the Stream-Next-Offset before which all data is removed, index:N or through:KEY"
 
-// trim responds to PATCH with Stream-Earliest-Offset.
+// trim responds to PATCH with Stream-Earliest-Offset. With Stream-Delete-If-Empty, it deletes a stream that the trim
+// would leave empty. That request is no DELETE, because a node or proxy that ignores the header must remove less, not more.
 //
 // The node resolves an index or a key to an offset before it submits the command. An offset names its incarnation, so
 // the command cannot remove data from a stream that is recreated in between.
@@ -135,12 +143,44 @@ func (s *Server) trim(c *request.Context, name stream.Name, condition *stream.Co
 	if err != nil {
 		return err
 	}
+	if to != nil && c.Request().Header[header.DeleteIfEmpty] != nil {
+		// The log checks that the stream still ends there, so an append that has arrived meanwhile survives.
+		atEnd := &stream.Condition{Match: stream.Tag{Kind: stream.OffsetTag, Tail: *to}}
+		if condition != nil {
+			atEnd.Incarnation = condition.Incarnation
+		}
+		out, err := s.replica.Write(c.Ctx(), writerOf(c), name, stream.Delete{Name: name, If: atEnd})
+		if err == nil {
+			writeTail(c, &out)
+		}
+		if !errors.Is(err, &stream.Rejection{Code: stream.TailMoved}) {
+			return err
+		}
+	}
 	out, err := s.replica.Write(c.Ctx(), writerOf(c), name, stream.Trim{Name: name, To: to, If: condition})
 	if err != nil {
 		return err
 	}
 	header.SetEarliestOffset(c.Response().Header(), out.Earliest)
 	writeTail(c, &out)
+	return nil
+}
+
+// checkDeleteIfEmpty returns an error unless Stream-Delete-If-Empty belongs to a trim. A command has only one tag, which
+// the delete needs for the end of the stream.
+func checkDeleteIfEmpty(h http.Header, condition *stream.Condition) error {
+	value, _, err := header.Single(h, header.DeleteIfEmpty)
+	switch {
+	case err != nil:
+		return err
+	case value != "true":
+		return problem.Invalid(header.DeleteIfEmpty, "is not true", "send true, or omit the header to keep the stream")
+	case h[header.EarliestOffset] == nil:
+		return problem.Invalid(header.EarliestOffset, "is missing", trimRemedy)
+	case condition != nil && *condition != stream.Condition{Incarnation: condition.Incarnation}:
+		return problem.Invalid(header.DeleteIfEmpty, "was sent with a condition other than Stream-Incarnation",
+			"to delete the stream only in a certain state, send DELETE with that condition")
+	}
 	return nil
 }
 

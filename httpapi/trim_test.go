@@ -61,6 +61,40 @@ func TestLateTrimSparesARecreatedStream(t *testing.T) {
 	wantTrim(t, s, "s", "through:s:2:3", 204, "[4]")
 }
 
+func TestDeleteIfEmptyKeepsLaterMessages(t *testing.T) {
+	s := newNode(t).serve(httpapi.Config{})
+	deletes := []string{"Stream-Delete-If-Empty", "true"}
+	wantDelete := func(name, key string, status int) {
+		t.Helper()
+		do(s, "PATCH", base+name, "", append(deletes, "Stream-Earliest-Offset", "through:"+key)...).want(t, status)
+		do(s, "HEAD", base+name, "").want(t, 404)
+	}
+	createNumbers(t, s)
+	do(s, "PUT", base+"f", "", "Stream-Forked-From", base+"s").want(t, 201)
+	wantDelete("f", "f:1:4", 204) // The fork has inherited this message.
+	wantTrim(t, s, "s", "through:s:1:2", 204, "[1,2,3,4]", deletes...)
+	wantTrim(t, s, "s", "through:s:1:3", 204, "[4]", deletes...)
+	wantTrim(t, s, "s", "through:s:1:0", 204, "[4]", deletes...)
+	wantTrim(t, s, "s", "through:s:1:4", 400, "[4]", "Stream-Delete-If-Empty", "yes")
+	wantTrim(t, s, "s", "through:s:1:4", 400, "[4]", append(deletes, "If-Match", `"-1"`)...)
+	wantTrim(t, s, "s", "through:s:1:4", 412, "[4]", append(deletes, "Stream-Incarnation", "7")...)
+	do(s, "PATCH", base+"s", "", append(deletes, "Stream-TTL", "60")...).want(t, 400)
+	wantTrim(t, s, "s", "through:s:1:4", 204, "[]")
+	wantDelete("s", "s:1:4", 204) // The message is gone, but none has followed it.
+	wantDelete("s", "s:1:4", 404)
+
+	createNumbers(t, s)
+	wantTrim(t, s, "s", "through:s:1:4", 204, "[0,1,2,3,4]", deletes...)
+}
+
+func TestDeleteIfEmptySparesTheSuccessorOfALostMessage(t *testing.T) {
+	_, s, before, after := restoredNumbers(t, stream.FeatureLevel)
+	wantTrim(t, s, "s", "through:s:"+before+":7", 204, "[0,1,2,3,4,5,6,7]", "Stream-Delete-If-Empty", "true")
+	wantTrim(t, s, "s", "through:s:"+before+":4", 204, "[5,6,7]", "Stream-Delete-If-Empty", "true")
+	do(s, "PATCH", base+"s", "", "Stream-Earliest-Offset", "through:s:"+after+":7", "Stream-Delete-If-Empty", "true").want(t, 204)
+	do(s, "HEAD", base+"s", "").want(t, 404)
+}
+
 func TestTrimOfAForkAcceptsInheritedKeys(t *testing.T) {
 	s := newNode(t).serve(httpapi.Config{})
 	createNumbers(t, s)

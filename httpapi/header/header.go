@@ -51,6 +51,7 @@ const (
 	RetentionAge     = "Stream-Retention-Age"
 	RetentionBytes   = "Stream-Retention-Bytes"
 	EarliestOffset   = "Stream-Earliest-Offset"
+	DeleteIfEmpty    = "Stream-Delete-If-Empty"
 	Seq              = "Stream-Seq"
 	SSEEncoding      = "Stream-Sse-Data-Encoding"
 	Staleness        = "Stream-Staleness"
@@ -104,7 +105,7 @@ var (
 		"Stream-Fork-Offset", "Stream-Fork-Sub-Offset", "Stream-Read-Consistency",
 		"Producer-Id", "Producer-Epoch", "Producer-Seq", "Traceparent", "Tracestate",
 		"Stream-Retention-Bytes", "Stream-Retention-Age", "Stream-Earliest-Offset", "Stream-Erase", "Stream-Timing",
-		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-Expected-Offset",
+		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-Expected-Offset", "Stream-Delete-If-Empty",
 		"Stream-TTL-After-Close", "Stream-Rules", "Stream-Create", "Stream-Message-Id", "Stream-Message-Ids",
 		"Stream-Checkpoint", "Stream-Incarnation", "Stream-Ticket", "Stream-Labels", "Stream-Close-Reason", "Stream-Close-Cause",
 	}, ", ")

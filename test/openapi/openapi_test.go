@@ -77,6 +77,7 @@ func (n *node) callWrites() {
 	n.call("createStream", 201, "name=source", "body=[1,2]")
 	n.call("createStream", 201, "name=users/1/fork", "Stream-Forked-From=/v1/stream/source", "Stream-Fork-Sub-Offset=1",
 		"Stream-Fork-Offset=0000000000000000_0000000000000000")
+	n.call("updateStream", 400, "name=source", "Stream-Delete-If-Empty=true")
 	n.call("updateStream", 409, "name=source", "Stream-Erase=true")
 	n.call("deleteStream", 204, "name=source")
 	for _, id := range []string{"readStream", "headStream", "deleteStream"} {

@@ -408,7 +408,7 @@ func TestCloseEndsWritersReadersAndLaterCalls(t *testing.T) {
 	wantError(t, err, client.ErrClientClosed)
 }
 
-func TestDeleteByKeySparesARecreatedStream(t *testing.T) {
+func TestDeleteByKeySparesLaterMessagesAndARecreatedStream(t *testing.T) {
 	c, _ := connect(t, httpapi.Config{}, nil)
 	ctx := t.Context()
 	create(t, c, "a:b", "[1]")
@@ -418,11 +418,18 @@ func TestDeleteByKeySparesARecreatedStream(t *testing.T) {
 	must(t, err)
 	key := fmt.Sprintf("a:b:%d:0", offset.Incarnation)
 	wantMessages(t, c.Read(ctx, "a:b", client.AtKey(key)), 1)
+	_, err = c.Append(ctx, "a:b", []byte("3"), client.AppendOptions{ContentType: "application/json"})
+	must(t, err)
+	must(t, c.DeleteByKey(ctx, key))
+	wantMessages(t, c.Read(ctx, "a:b", client.Start), 3)
+	key = fmt.Sprintf("a:b:%d:1", offset.Incarnation)
 	must(t, c.DeleteByKey(ctx, key))
 	must(t, c.DeleteByKey(ctx, key))
-	create(t, c, "a:b", "[2]")
+	_, err = c.Head(ctx, "a:b")
+	wantError(t, err, client.ErrNotFound)
+	create(t, c, "a:b", "[2,4]")
 	must(t, c.DeleteByKey(ctx, key))
-	wantMessages(t, c.Read(ctx, "a:b", client.Start), 2)
+	wantMessages(t, c.Read(ctx, "a:b", client.Start), 2, 4)
 	if err := c.DeleteByKey(ctx, "a:b"); !errors.Is(err, client.ErrInvalid) {
 		t.Errorf("got %v, want ErrInvalid for a name", err)
 	}

@@ -242,19 +242,17 @@ export class Mainstem extends Reader {
     name: string,
     options: {
       /**
-       * The key of one of its messages. The call then leaves a stream alone that was deleted and recreated.
+       * The key of the last message that you have handled. The call then never removes a later message: it only trims a
+       * stream that has one, and leaves a stream alone that was deleted and recreated.
        * @defaultValue none.
        */
       key?: string
     } = {},
   ): Promise<void> {
     const { key } = options
-    const path = this.connection.basePath + escapeName(name)
-    const headers = checkedHeaders(key === undefined ? {} : { "Stream-Incarnation": key.split(":").at(-2) ?? key })
-    await this.connection.request(path, { method: "DELETE", headers }).catch((error: unknown) => {
-      const isReplaced = error instanceof ConflictError && error.reason === "STREAM_REPLACED"
-      if (!isReplaced && !(error instanceof NotFoundError)) throw error
-    })
+    const trim = { "Stream-Earliest-Offset": `through:${key}`, "Stream-Delete-If-Empty": "true" }
+    const init = key === undefined ? { method: "DELETE" } : { method: "PATCH", headers: checkedHeaders(trim) }
+    await this.connection.request(this.connection.basePath + escapeName(name), init).catch(ignore(NotFoundError))
   }
 
   /**

@@ -658,16 +658,15 @@ class Mainstem:
         """Deletes a stream. A missing stream is not an error.
 
         Args:
-            key: The key of one of its messages. The call then leaves a stream alone that was deleted and recreated.
+            key: The key of the last message that you have handled. The call then never removes a later message: it
+                only trims a stream that has one, and leaves a stream alone that was deleted and recreated.
         """
-        headers = {} if key is None else {"Stream-Incarnation": key.rpartition(":")[0].rpartition(":")[2] or key}
-        request = Request("DELETE", self._connection.path_of(name), checked_headers(headers))
-        try:
+        request = Request("DELETE", self._connection.path_of(name))
+        if key is not None:
+            trim = {"Stream-Earliest-Offset": f"through:{key}", "Stream-Delete-If-Empty": "true"}
+            request = Request("PATCH", request.path, checked_headers(trim))
+        with suppress(NotFoundError):
             response = await self._connection.request(request)
-        except (NotFoundError, ConflictError) as error:
-            if isinstance(error, ConflictError) and error.reason != "STREAM_REPLACED":
-                raise
-        else:
             if response.status != 204:
                 raise response.foreign()
 

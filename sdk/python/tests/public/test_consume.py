@@ -221,7 +221,10 @@ async def test_a_trim_keeps_later_messages_and_a_recreated_stream(client: Mainst
     assert await remaining() == [1, 2, 3]
     await client.trim(stream, through=keys[2])
     assert await remaining() == [2, 3]
+    await client.delete(stream, key=keys[2])
+    assert await remaining() == [2, 3]
     await client.delete(stream, key=keys[3])
+    assert await client.info(stream) is None
     await client.trim(stream, through=keys[3])
     await fill()
     await client.trim(stream, through=keys[3])
