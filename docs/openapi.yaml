@@ -1276,6 +1276,12 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
+        '409':
+          description: The change would drop cursors, and `drop_cursors` is not set (CONFIRMATION_REQUIRED).
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
+          content:
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
         default: {$ref: '#/components/responses/Error'}
 
   /v1/stream/__ds/jwks.json:
@@ -2821,6 +2827,7 @@ components:
         patterns: {type: array, items: {type: string}}
         exclude: {type: array, items: {type: string}}
         from: {type: string, enum: [now, start], description: Where the existing streams begin that did not match before.}
+        drop_cursors: {type: boolean, description: 'Confirms that streams which no longer match lose their cursors, backlog and timers.'}
     LeasePeriod:
       type: object
       required: [lease_ttl_ms]

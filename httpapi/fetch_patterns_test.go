@@ -82,7 +82,9 @@ func TestAChangeOfPatternsKeepsTheCursors(t *testing.T) {
 			g.write("a/3", "1")
 			g.wantText(do(g.s, "PUT", groupPath, next), 409,
 				"`mainstem subscription set-patterns --pattern 'a/*' --pattern 'b/*' --exclude a/3 --from start g`")
-			change := fmt.Sprintf(`{"patterns":["a/*","b/*"],"exclude":["a/3"],"from":%q}`, from)
+			g.wantText(g.post("patterns", `{"patterns":["a/*","b/*"],"exclude":["a/3"],"from":"now"}`), 409,
+				`leave out 1 stream, such as "a/3", so the subscription would drop their cursors, 1 unhandled message and 0 timers`)
+			change := fmt.Sprintf(`{"patterns":["a/*","b/*"],"exclude":["a/3"],"from":%q,"drop_cursors":true}`, from)
 			g.withKey("subscribe", "a/*").post("patterns", change).want(g, 403)
 			g.withKey("subscribe", "b/*").post("patterns", `{"patterns":["b/*"],"from":"now"}`).want(g, 403)
 			for range 2 {
@@ -96,6 +98,24 @@ func TestAChangeOfPatternsKeepsTheCursors(t *testing.T) {
 			g.write("b/1", "1")
 			g.equal(g.drain(), []string{"a/1 1-2 [1]", want})
 			g.equal(membersOf(g.status()["streams"], "path"), "[a/1 b/1]")
+		})
+	}
+}
+
+func TestOnlyAChangeThatDropsCursorsNeedsConfirmation(t *testing.T) {
+	for list, want := range map[string]int{
+		`["**"]`:                      204,
+		`["a/1","b/*"]`:               204, // The list is narrower, but leaves out no stream.
+		`["a/*"],"exclude":["a/2"]`:   204,
+		`["b/*"]`:                     409, // Without its cursor, a/1 would skip or repeat messages if it matched again.
+		`["**"],"exclude":["a/1"]`:    409,
+		`["b/*"],"drop_cursors":true`: 204,
+	} {
+		withGroup(t, `{"type":"fetch","pattern":"a/*","streams":["named"]}`, func(g *testGroup) {
+			g.write("a/1", "0")
+			g.write("named", "0")
+			g.drain()
+			g.post("patterns", `{"from":"now","patterns":`+list+"}").want(g, want)
 		})
 	}
 }

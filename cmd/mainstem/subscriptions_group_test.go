@@ -66,7 +66,7 @@ func TestAnOperatorFindsAndSkipsAFailingMessage(t *testing.T) {
 		expect("subscription create late --pattern=orders/* "+flags, "^created late$")
 		expect("subscription show late", "backlog "+backlog)
 		mustDo(t, "POST", base+"/__ds/subscriptions/late/fetch", "application/json", `{"worker":"killed","wait_ms":0}`, 200)
-		expect("subscription delete late --force", "^deleted late$")
+		expect("subscription delete late --force --yes", "^deleted late$")
 	}
 }
 

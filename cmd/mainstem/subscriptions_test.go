@@ -80,7 +80,7 @@ func TestSubscriptionCommands(t *testing.T) {
 	if _, keys := get(t, base+"/__ds/jwks.json"); strings.Count(keys, `"kid"`) != 2 {
 		t.Fatalf("after two rotations the keys are %s", keys)
 	}
-	wants([]string{"deleted night/shift"}, "delete", "night/shift")
+	wants([]string{"deleted night/shift"}, "delete", "night/shift", "--yes")
 	if text, code := ask("delete", "night/shift"); code != 1 || !strings.Contains(text, "does not exist") {
 		t.Fatalf("a second deletion ended with %d: %s", code, text)
 	}

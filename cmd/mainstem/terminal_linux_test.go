@@ -20,6 +20,12 @@ import (
 // terminal returns a pseudo-terminal, and a function that closes it and returns its output.
 func terminal(t *testing.T) (tty *os.File, written func() string) {
 	t.Helper()
+	return terminalWithInput(t, "")
+}
+
+// terminalWithInput is terminal for a user who has already typed input.
+func terminalWithInput(t *testing.T, input string) (tty *os.File, written func() string) {
+	t.Helper()
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
 	if err != nil {
 		t.Skipf("no pseudo-terminals here: %v", err)
@@ -36,6 +42,9 @@ func terminal(t *testing.T) (tty *os.File, written func() string) {
 	tty, err = os.OpenFile("/dev/pts/"+strconv.Itoa(number), os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Skipf("no pseudo-terminals here: %v", err)
+	}
+	if _, err := master.WriteString(input); err != nil {
+		t.Fatal(err)
 	}
 	var out buffer
 	copied := make(chan struct{})

@@ -182,16 +182,18 @@ var (
 		Remedy: unwritten + "delete streams in this folder, and the forks of deleted ones, or ask for a larger quota"})
 	QuotaSubscriptions = perClient.add(Kind{Status: 413, Reason: "QUOTA_EXCEEDED", Cause: "SUBSCRIPTIONS", Setting: "streams.quotas",
 		What: "the subscriptions of this user would be too large for a folder with a quota", Guide: "limits.md#quotas",
-		Remedy: unwritten + "delete a subscription or remove streams from one"})
+		Remedy: unwritten + "delete an unused subscription, or remove streams from one; both drop the backlog"})
 	QuotaPatterns = perClient.add(Kind{Status: 413, Reason: "QUOTA_EXCEEDED", Cause: "PATTERNS", Fixed: "10 patterns",
 		What: "this user has too many subscriptions with a pattern for a folder with a quota", Guide: "limits.md#quotas",
-		Remedy: unwritten + "delete a subscription with a pattern"})
+		Remedy: unwritten + "delete an unused subscription with a pattern, which drops its backlog"})
 	ClientSubscriptions = perClient.add(Kind{Status: 403, Reason: "TOO_MANY_SUBSCRIPTIONS", Cause: "CLIENT",
 		Setting: "limits.max_client_subscriptions",
-		What:    "this client has reached its maximum number of subscriptions", Remedy: "delete one first"})
+		What:    "this client has reached its maximum number of subscriptions",
+		Remedy:  "delete an unused one, which drops its backlog"})
 	_ = perClient.add(Kind{Status: 403, Reason: "TOO_MANY_SUBSCRIPTIONS", Cause: "STREAM",
 		Setting: "limits.max_stream_subscriptions", subscription: subs.TooManySubscriptions,
-		What: "a stream or a pattern has reached its maximum number of subscriptions", Remedy: "delete one first"})
+		What:   "a stream or a pattern has reached its maximum number of subscriptions",
+		Remedy: "delete an unused one, which drops its backlog"})
 	_ = perClient.add(Kind{Status: 413, Reason: "TOO_MANY_BLOCKS", Fixed: "1,000 for a user, 1,000,000 for a backend",
 		rejection: stream.TooManyBlocks, What: "this client has blocked its maximum number of folders",
 		Remedy: "wait until one of its blocks ends, or omit the parameter block", Guide: "http-api.md#block-a-folder"})
@@ -393,7 +395,11 @@ var (
 	_ = subscriptions.add(Kind{Status: 404, Reason: "SUBSCRIPTION_NOT_FOUND", subscription: subs.SubscriptionNotFound,
 		What: "the subscription does not exist", Remedy: "create it with PUT"})
 	_ = subscriptions.add(Kind{Status: 409, Reason: "SUBSCRIPTION_ALREADY_EXISTS", subscription: subs.SubscriptionAlreadyExists,
-		What: "the subscription exists with another configuration", Remedy: "delete it first, or use another ID"})
+		What: "the subscription exists with another configuration", Guide: "http-api.md#pause-or-change-a-subscription",
+		Remedy: "send its configuration, or change it in place; a new subscription would skip or repeat messages"})
+	_ = subscriptions.add(Kind{Status: 409, Reason: "CONFIRMATION_REQUIRED", subscription: subs.ConfirmationRequired,
+		What:   "the new patterns would drop cursors, with their backlog and timers",
+		Remedy: "correct the list, or accept the loss with drop_cursors", Guide: "http-api.md#pause-or-change-a-subscription"})
 	_ = subscriptions.add(Kind{Status: 409, Reason: "FENCED", subscription: subs.Fenced,
 		What:   "the wake has ended, or a later fetch has replaced this one",
 		Remedy: "stop processing it, and wait for the next wake or response"})

@@ -26,12 +26,18 @@ func (l patternList) parse() (subs.Patterns, error) {
 	return subs.Patterns{Include: l.Patterns, Exclude: l.Exclude}.Checked()
 }
 
-// patternChangeOf returns the body of a POST of patterns.
-func patternChangeOf(c *request.Context) (*subs.SetPatterns, error) {
-	return request.ParseOnce(c, func(c *request.Context) (*subs.SetPatterns, error) {
+// patternChange is the body of a POST of patterns.
+type patternChange struct {
+	subs.SetPatterns
+	mayDropCursors bool
+}
+
+func patternChangeOf(c *request.Context) (*patternChange, error) {
+	return request.ParseOnce(c, func(c *request.Context) (*patternChange, error) {
 		var q struct {
 			patternList
-			From string `json:"from"`
+			From        string `json:"from"`
+			DropCursors bool   `json:"drop_cursors"`
 		}
 		switch err := parseJSON(c, &q); {
 		case err != nil:
@@ -42,7 +48,7 @@ func patternChangeOf(c *request.Context) (*subs.SetPatterns, error) {
 			return nil, invalidRequest(`from is missing or unknown; use "start" to deliver the stored messages of the new matches, or else "now"`)
 		}
 		patterns, err := q.parse()
-		return &subs.SetPatterns{Patterns: patterns, FromStart: q.From == "start"}, err
+		return &patternChange{subs.SetPatterns{Patterns: patterns, FromStart: q.From == "start"}, q.DropCursors}, err
 	})
 }
 
@@ -52,9 +58,14 @@ func (a *API) setPatterns(c *request.Context, id subs.ID) error {
 	if err != nil {
 		return err
 	}
+	if !cmd.mayDropCursors {
+		if err := a.refuseDroppedCursors(c, id, cmd.Patterns); err != nil {
+			return err
+		}
+	}
 	cmd.ID = id
 	_, cmd.Quota = a.quotaOf(c)
-	return a.operateInSteps(c, *cmd)
+	return a.operateInSteps(c, cmd.SetPatterns)
 }
 
 // explainOtherPatterns adds the remedy if a PUT was refused for its patterns. The PUT itself must not change them, or two
@@ -80,6 +91,10 @@ func (a *API) explainOtherPatterns(c *request.Context, cmd *subs.Create, err err
 		from = "start"
 	}
 	command := shell.Command("mainstem subscription set-patterns"+flags+" --from "+from, string(cmd.ID))
-	return &subs.Rejection{Code: subs.SubscriptionAlreadyExists,
-		Detail: "the subscription exists with other patterns; to change them and keep the cursors, run `" + command + "`"}
+	effect := "keeps all cursors"
+	if !wanted.Covers(sub.Config.Patterns()) {
+		effect = "asks before it drops the backlog and the timers of streams that no longer match"
+	}
+	return &subs.Rejection{Code: subs.SubscriptionAlreadyExists, Detail: "the subscription exists with other patterns; " +
+		"correct those of this request, or, if the change is intended, run `" + command + "`, which " + effect}
 }

@@ -66,6 +66,18 @@ func (p Patterns) Equal(o Patterns) bool {
 	return slices.Equal(p.Include, o.Include) && slices.Equal(p.Exclude, o.Exclude)
 }
 
+// Covers reports whether normalised patterns surely select every stream that o selects. It compares single patterns, so
+// it misses a list that covers a pattern only as a whole.
+func (p Patterns) Covers(o Patterns) bool {
+	coversAll := func(wide, narrow []Pattern) bool {
+		return !slices.ContainsFunc(narrow, func(n Pattern) bool {
+			return !slices.ContainsFunc(wide, func(w Pattern) bool { return w.Covers(n) })
+		})
+	}
+	own, other := p.Matcher(), o.Matcher()
+	return coversAll(own.Include, other.Include) && coversAll(other.Exclude, own.Exclude)
+}
+
 func (p Patterns) bytes() (n int) {
 	for _, text := range slices.Concat(p.Include, p.Exclude) {
 		n += len(text)

@@ -20,6 +20,7 @@ const (
 	InvalidOffset
 	TooManySubscriptions
 	StoreFull
+	ConfirmationRequired
 	codeEnd
 )
 
@@ -36,13 +37,14 @@ var codeNames = [codeEnd]string{
 	InvalidOffset:             "INVALID_OFFSET",
 	TooManySubscriptions:      "TOO_MANY_SUBSCRIPTIONS",
 	StoreFull:                 "STORE_FULL",
+	ConfirmationRequired:      "CONFIRMATION_REQUIRED",
 }
 
 var defaultMessages = [codeEnd]string{
 	InvalidRequest:       "the request is malformed",
 	SubscriptionNotFound: "the subscription does not exist; create it with PUT",
 	SubscriptionAlreadyExists: "a subscription with this ID and a different configuration exists; " +
-		"delete it first, or use another ID",
+		"send the configuration that GET returns; a new subscription has none of its cursors, so it would skip or repeat messages",
 	WebhookURLRejected: "the webhook URL is not allowed",
 	TokenInvalid: "the bearer token does not belong to this subscription; " +
 		"use the token of the wake or the claim",
@@ -52,9 +54,10 @@ var defaultMessages = [codeEnd]string{
 	AlreadyClaimed:       "another worker has claimed the subscription; wait until its lease ends",
 	NoPendingWork:        "no linked stream has data after its cursor; wait for the next wake",
 	InvalidOffset:        "an acknowledged offset is not valid for its stream",
-	TooManySubscriptions: "there are too many subscriptions; delete one first",
+	TooManySubscriptions: "there are too many subscriptions; delete an unused one, which drops its backlog",
 	StoreFull: "the streams and subscriptions together have reached their maximum size (limits.max_total_bytes); " +
 		"delete some, or ask the operator to raise the limit",
+	ConfirmationRequired: "the change would drop cursors; correct it, or confirm the loss",
 }
 
 // String returns the code in responses, for example INVALID_REQUEST.

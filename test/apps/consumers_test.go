@@ -136,7 +136,7 @@ func (s scene) patternLists() {
 	second.stop()
 	s.equal("the error", s.await(s.T, 3, "end", "")[2].Text, "")
 
-	s.manage(http.MethodPost, "/patterns", `{"patterns":["`+s.name+`/*/1"],"from":"start"}`)
+	s.manage(http.MethodPost, "/patterns", `{"patterns":["`+s.name+`/*/1"],"from":"start","drop_cursors":true}`)
 	s.worker("late", old, nil)
 	s.equal("the messages", slices.Sorted(slices.Values(messagesOf(s.await(s.T, 4, "success", "")))), []int{1, 2, 3, 4})
 }

@@ -32,7 +32,7 @@ func TestALateReplayDoublesNoReceiptTransferOrBooking(t *testing.T) {
 	awaitDeposit(10)
 	for i, name := range []string{"receipts", "transfers"} {
 		consumers[i].Kill()
-		run("subscription", "delete", name, "--force")
+		run("subscription", "delete", name, "--force", "--yes")
 	}
 	run("backup", "create", backups)
 	run("backup", "restore", backups, "--streams", "**", "--on-conflict", "replace")

@@ -108,7 +108,7 @@ func TestPatternsChangeUnderTrafficDuringARollingDeploy(t *testing.T) {
 		{Include: []string{"returns/*"}},
 		{Include: []string{"returns/*"}, Exclude: []string{"orders/test"}},
 	} {
-		args := []string{"subscription", "set-patterns", "mail", "--pattern=orders/*", "--from=start", "--url", nodes[2].URL()}
+		args := []string{"subscription", "set-patterns", "mail", "--pattern=orders/*", "--from=start", "--yes", "--url", nodes[2].URL()}
 		for _, p := range next.Include {
 			args = append(args, "--pattern="+p)
 		}

@@ -14,7 +14,7 @@ func (l *Load) outerFolder() string { return l.cfg.Name + "-outer" }
 func (c client) changePatterns(ctx context.Context) {
 	lists := []string{`["%s/*","%s/*"]`, `["%s/*","%s/*"],"exclude":["%[2]s/0"]`, `["%[1]s/*"]`}
 	for next := 0; c.pause(ctx, 20*c.cfg.Pause); {
-		body := fmt.Sprintf(`{"patterns":`+lists[next%len(lists)]+`,"from":%[3]q}`,
+		body := fmt.Sprintf(`{"patterns":`+lists[next%len(lists)]+`,"from":%[3]q,"drop_cursors":true}`,
 			c.cfg.Name, c.outerFolder(), []string{"start", "now"}[c.random.IntN(2)])
 		switch reply := c.cfg.Send(c.random, http.MethodPost, c.subscription()+"/patterns", nil, body); {
 		case reply.Status == http.StatusNoContent:

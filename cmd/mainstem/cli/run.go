@@ -33,6 +33,7 @@ func Run(ctx context.Context, root *cobra.Command, in Invocation) int {
 		_ = printHelp(withColours(in.Stdout, in.Environ, lineStarts(bold, `[A-Z][a-z ()]*:$`)), cmd)
 	})
 	root.SetUsageFunc(func(cmd *cobra.Command) error { return printUsage(in.Stderr, cmd) })
+	root.SetIn(in.Stdin)
 	root.SetOut(in.Stdout)
 	root.SetErr(in.Stderr)
 	root.AddGroup(commandGroups()...)

@@ -18,12 +18,18 @@ import (
 // forkCheckTimeout limits the request that finds out whether forks keep a deleted stream.
 const forkCheckTimeout = 2 * time.Second
 
+// Parts of the questions before a command removes data.
+const (
+	evenUnhandled = ", including messages that subscriptions have not handled"
+	irreversible  = "\nthis cannot be undone"
+)
+
 // folderDeleter is `mainstem stream delete --prefix`.
 type folderDeleter struct {
 	*streamCommands
 	prefix  string
 	options client.DeleteFolderOptions
-	yes     bool
+	confirmation
 }
 
 func (s *streamCommands) deleteCommand() *cobra.Command {
@@ -31,29 +37,33 @@ func (s *streamCommands) deleteCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "delete {NAME... | --prefix FOLDER}", Short: "Delete streams, or a folder", SuggestFor: []string{"rm", "remove"},
 		Long: "Delete the named streams, or a whole folder with --prefix (Mainstem only). Forks keep their inherited " +
-			"data unless you add --erase. If the command is interrupted, run it again.",
+			"data unless you add --erase. If the command is interrupted, run it again.\n\n" +
+			"On a terminal, the command asks for confirmation. A script needs --yes together with --prefix.",
 		Example: "  mainstem stream delete chat/1\n" +
 			"  mainstem stream delete --prefix users/42/ --dry-run\n" +
 			"  mainstem stream delete --prefix users/42/ --erase --block 1h --yes",
 		Args: d.checkArgs,
-		RunE: s.withClient(func(ctx context.Context, c *client.Client, names []string) error {
-			if len(names) == 0 {
-				return d.run(ctx, c)
-			}
-			var errs []error
-			for _, name := range names {
-				errs = append(errs, s.deleteStream(ctx, c, name))
-			}
-			return errors.Join(errs...)
-		}),
 	}
+	cmd.RunE = s.withClient(func(ctx context.Context, c *client.Client, names []string) error {
+		if len(names) == 0 {
+			return d.run(ctx, cmd, c)
+		}
+		if err := d.askOnTerminal(cmd, "would delete "+strings.Join(names, ", ")+evenUnhandled+irreversible); err != nil {
+			return err
+		}
+		var errs []error
+		for _, name := range names {
+			errs = append(errs, s.deleteStream(ctx, c, name))
+		}
+		return errors.Join(errs...)
+	})
 	f := cmd.Flags()
 	f.StringVar(&d.prefix, "prefix", "", "delete all streams in this `FOLDER`, which ends with a slash")
 	f.BoolVar(&d.options.Erase, "erase", false,
 		"also remove the data from forks, from the disks and from the tier; see mainstem stream erase-status")
 	f.DurationVar(&d.options.Block, "block", 0, "refuse new streams in the folder for this `DURATION`, at most 7 days")
 	f.BoolVar(&d.options.DryRun, "dry-run", false, "list the streams of the folder, and change nothing")
-	f.BoolVar(&d.yes, "yes", false, "delete the folder without asking for confirmation")
+	d.addFlag(cmd)
 	return cmd
 }
 
@@ -143,12 +153,12 @@ func (s *streamCommands) deleteStream(ctx context.Context, c *client.Client, nam
 	return s.printResult(result, "deleted %s", name)
 }
 
-func (d *folderDeleter) run(ctx context.Context, c *client.Client) error {
+func (d *folderDeleter) run(ctx context.Context, cmd *cobra.Command, c *client.Client) error {
 	if d.options.DryRun {
 		return d.dryRun(ctx, c)
 	}
 	if !d.yes {
-		if err := d.confirm(ctx, c); err != nil {
+		if err := d.confirmFolder(ctx, cmd, c); err != nil {
 			return err
 		}
 	}
@@ -224,31 +234,12 @@ func (d *folderDeleter) dryRun(ctx context.Context, c *client.Client) error {
 	return d.printResult(total, "%s", d.describePlan(total))
 }
 
-// confirm asks on a terminal. Without one, it returns an error.
-func (d *folderDeleter) confirm(ctx context.Context, c *client.Client) error {
+func (d *folderDeleter) confirmFolder(ctx context.Context, cmd *cobra.Command, c *client.Client) error {
 	total, err := d.sum(ctx, c, client.DeleteFolderOptions{DryRun: true}, nil)
 	if err != nil {
 		return err
 	}
-	if !isTerminal(d.in) {
-		return fmt.Errorf("%s; nothing was changed; add --yes to delete them", strings.ReplaceAll(d.describePlan(total), "\n", "; "))
-	}
-	fmt.Fprintf(textWriter{d.progress}, "%s\nThis cannot be undone. Continue? [y/N] ", d.describePlan(total))
-	answers := make(chan string, 1)
-	go func() { // A read of the terminal does not end with ctx.
-		var answer string
-		_, _ = fmt.Fscanln(d.in, &answer) // No answer means no.
-		answers <- strings.ToLower(answer)
-	}()
-	select {
-	case answer := <-answers:
-		if answer == "y" || answer == "yes" {
-			return nil
-		}
-		return errors.New("nothing was changed")
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	return d.require(cmd, d.describePlan(total)+irreversible, "delete them")
 }
 
 func (d *folderDeleter) describePlan(total client.FolderDeletion) string {

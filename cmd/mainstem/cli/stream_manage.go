@@ -95,44 +95,56 @@ func (s *streamCommands) closeCommand() *cobra.Command {
 }
 
 func (s *streamCommands) trimCommand() *cobra.Command {
-	return &cobra.Command{
+	var confirm confirmation
+	cmd := &cobra.Command{
 		Use: "trim NAME OFFSET", Short: "Delete a stream's data before an offset or index (Mainstem only)",
 		Args: argCount(2, 2),
 		Long: "Delete a stream's data before OFFSET. Pass index:N to keep message N and everything after it. A trim " +
 			"removes only whole appends, so earlier messages from the same append remain too. This cannot be undone.",
 		Example: "  mainstem stream trim orders/42 index:4200",
-		RunE: s.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			if strings.ContainsFunc(strings.Trim(args[1], "\t"), unicode.IsControl) {
-				return fmt.Errorf("the position %q contains a control character; use an offset or index:N", args[1])
-			}
-			info, err := c.Trim(ctx, args[0], args[1])
-			if err != nil {
-				return err
-			}
-			return s.printResult(info, "trimmed %s; its earliest offset is %s", args[0], info.Earliest)
-		}),
 	}
+	cmd.RunE = s.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		if strings.ContainsFunc(strings.Trim(args[1], "\t"), unicode.IsControl) {
+			return fmt.Errorf("the position %q contains a control character; use an offset or index:N", args[1])
+		}
+		if err := confirm.askOnTerminal(cmd, "would delete the data of "+args[0]+" before "+args[1]+evenUnhandled+irreversible); err != nil {
+			return err
+		}
+		info, err := c.Trim(ctx, args[0], args[1])
+		if err != nil {
+			return err
+		}
+		return s.printResult(info, "trimmed %s; its earliest offset is %s", args[0], info.Earliest)
+	})
+	confirm.addFlag(cmd)
+	return cmd
 }
 
 func (s *streamCommands) eraseCommand() *cobra.Command {
-	return &cobra.Command{
+	var confirm confirmation
+	cmd := &cobra.Command{
 		Use: "erase NAME", Short: "Remove a deleted stream's data from its forks (Mainstem only)",
 		Args: argCount(1, 1),
 		Long: "Remove a deleted stream's data from its forks. Each fork keeps its own appends, and reads of the removed " +
 			"data return 410. This cannot be undone.\n\n" +
 			"This command applies to a single deleted stream that has forks. To erase a folder and track the " +
 			"progress, use `mainstem stream delete --prefix FOLDER --erase`.",
-		RunE: s.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			err := c.Erase(ctx, args[0])
-			if rejectionOf(err).Status == http.StatusNotFound {
-				return fmt.Errorf("there is no data of %s: %w", args[0], err)
-			}
-			if err != nil {
-				return err
-			}
-			return s.printResult(client.Info{Name: args[0]}, "erased the data of %s", args[0])
-		}),
 	}
+	cmd.RunE = s.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		if err := confirm.askOnTerminal(cmd, "would remove the data of "+args[0]+" from all its forks"+irreversible); err != nil {
+			return err
+		}
+		err := c.Erase(ctx, args[0])
+		if rejectionOf(err).Status == http.StatusNotFound {
+			return fmt.Errorf("there is no data of %s: %w", args[0], err)
+		}
+		if err != nil {
+			return err
+		}
+		return s.printResult(client.Info{Name: args[0]}, "erased the data of %s", args[0])
+	})
+	confirm.addFlag(cmd)
+	return cmd
 }
 
 func (s *streamCommands) producersCommand() *cobra.Command {

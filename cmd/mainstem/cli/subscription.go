@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -64,21 +63,25 @@ func (s *subscriptionCommands) path(id string) string {
 
 func (s *subscriptionCommands) deleteCommand() *cobra.Command {
 	var force bool
+	var confirm confirmation
 	cmd := &cobra.Command{
 		Use: "delete ID", Short: "Delete a subscription", Args: argCount(1, 1), SuggestFor: []string{"rm", "remove"},
 		Long: "Delete a subscription and its cursors. Stop its workers first: a worker that starts later creates the " +
 			"subscription again, and handles every message again. The command therefore fails while the subscription " +
-			"has workers. To stop the delivery and keep the cursors, use `mainstem subscription pause`.",
-		RunE: func(cmd *cobra.Command, args []string) error { return s.delete(cmd.Context(), args[0], force) },
+			"has workers. To stop the delivery and keep the cursors, use `mainstem subscription pause`.\n\n" +
+			"On a terminal, the command asks for confirmation. A script needs --yes if the subscription has a backlog or timers.",
+		RunE: func(cmd *cobra.Command, args []string) error { return s.delete(cmd, args[0], force, confirm) },
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "delete it although it has workers; a killed worker is still listed for a while")
+	confirm.addFlag(cmd)
 	return cmd
 }
 
 // delete fails if the subscription does not exist. The server does not report this, because the
 // protocol defines the deletion of a missing subscription as a success.
-func (s *subscriptionCommands) delete(ctx context.Context, id string, force bool) error {
-	body, err := s.request(ctx, http.MethodGet, s.path(id), nil)
+func (s *subscriptionCommands) delete(cmd *cobra.Command, id string, force bool, confirm confirmation) error {
+	ctx := cmd.Context()
+	body, err := s.request(ctx, http.MethodGet, s.path(id)+"?view=lag", nil)
 	if err != nil {
 		return explainMissingSubscription(err)
 	}
@@ -91,6 +94,15 @@ func (s *subscriptionCommands) delete(ctx context.Context, id string, force bool
 		return fmt.Errorf("%s was not deleted, because it has %s, such as %s; a worker that restarts would create it again and "+
 			"repeat all its messages; stop the workers first, and add --force if they were killed; to keep the cursors, run `%s`",
 			id, withUnit(len(workers), "worker"), cellText(workers[0].Worker), shell.Command("mainstem subscription pause", id))
+	}
+	const repeats = "a worker that starts later would handle all messages again"
+	if r := newSubscriptionReport(d, s.out); r.Pending+r.Waiting > 0 {
+		err = confirm.require(cmd, fmt.Sprintf("would delete %s, and drop its backlog of %s\n%s", id, r.backlog(), repeats), "delete it")
+	} else {
+		err = confirm.askOnTerminal(cmd, fmt.Sprintf("would delete %s and its cursors\n%s", id, repeats))
+	}
+	if err != nil {
+		return err
 	}
 	if _, err := s.request(ctx, http.MethodDelete, s.path(id), nil); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,6 +18,7 @@ import (
 func (s *subscriptionCommands) rewindCommand() *cobra.Command {
 	var offset, prefix string
 	var all bool
+	var confirm confirmation
 	cmd := &cobra.Command{
 		Use: "rewind ID [STREAM]", Short: "Move a cursor back, to deliver data again", Args: argCount(1, 2),
 		SuggestFor: []string{"replay", "reset", "seek"},
@@ -39,6 +41,10 @@ func (s *subscriptionCommands) rewindCommand() *cobra.Command {
 			default:
 				body["prefix"], done = prefix, fmt.Sprintf("moved the cursors in %s back", prefix)
 			}
+			streams := cmp.Or(strings.Join(args[1:], ""), prefix, "all its streams")
+			if err := confirm.askOnTerminal(cmd, fmt.Sprintf("%s would repeat messages that it has handled in %s", args[0], streams)); err != nil {
+				return err
+			}
 			return s.operate(cmd.Context(), args[0], "rewind", body, done)
 		},
 	}
@@ -46,6 +52,7 @@ func (s *subscriptionCommands) rewindCommand() *cobra.Command {
 		"new `OFFSET` of the cursor; -1 for the start of the stream, index:N for message N, or a time such as time:2026-12-26T10:00:00Z")
 	cmd.Flags().StringVar(&prefix, "prefix", "", prefixUsage)
 	cmd.Flags().BoolVar(&all, "all", false, "move the cursors of all streams")
+	confirm.addFlag(cmd)
 	return cmd
 }
 
@@ -53,6 +60,7 @@ const prefixUsage = "move the cursors of all streams in this `FOLDER`, which end
 
 func (s *subscriptionCommands) skipCommand() *cobra.Command {
 	var offset, prefix string
+	var confirm confirmation
 	cmd := &cobra.Command{
 		Use: "skip ID [STREAM]", Short: "Move a cursor forward, past data that a worker cannot process", Args: argCount(1, 2),
 		Long: "Skip a stream's next message if it has failed, is running or waits for a timer, and revoke the lease on that stream. The " +
@@ -60,41 +68,58 @@ func (s *subscriptionCommands) skipCommand() *cobra.Command {
 			"is being handled or retried, and ends the wake. The command prints how many messages it skipped.\n\n" +
 			"With --offset index:N, workers continue at message N, whatever the state of the earlier ones. Use this in " +
 			"scripts: repeating it never drops another message.\n\n" +
-			"With --prefix, it skips everything in a folder before --offset, which is now or a time.",
+			"With --prefix, it skips everything in a folder before --offset, which is now or a time.\n\n" +
+			"On a terminal, the command asks for confirmation. A script needs --yes together with --prefix.",
 		Example: "  mainstem subscription skip mailer orders/42\n  mainstem subscription skip mailer orders/42 --offset index:8\n" +
 			"  mainstem subscription skip mailer --prefix shops/test/ --offset now",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			const drops = "%s would drop its unhandled messages and timers in %s up to %s"
 			switch hasPrefix := cmd.Flags().Changed("prefix"); {
 			case hasPrefix == (len(args) == 2):
 				return errors.New("use either STREAM or --prefix")
+			case hasPrefix && offset == "":
+				return errors.New("--prefix needs an offset; --offset now drops the whole backlog of the folder, and a time drops the older part")
 			case hasPrefix:
+				if err := confirm.require(cmd, fmt.Sprintf(drops, args[0], prefix, offset), "drop them"); err != nil {
+					return err
+				}
 				body := map[string]string{"prefix": prefix, "offset": offset}
 				return s.operate(cmd.Context(), args[0], "skip", body, fmt.Sprintf("moved the cursors in %s forward", prefix))
 			}
-			body := map[string]string{"stream": args[1], "offset": offset}
-			var moved struct {
-				Done    bool    `json:"done"`
-				Offset  string  `json:"acked_offset"`
-				Skipped *uint64 `json:"skipped,omitempty"`
+			effect := fmt.Sprintf(drops, args[0], args[1], offset)
+			if offset == "" {
+				effect = fmt.Sprintf("%s would drop the next message of %s, or its whole append if the workers use raw wakes", args[0], args[1])
 			}
-			response, err := s.request(cmd.Context(), http.MethodPost, s.path(args[0])+"/skip", body)
-			if err != nil {
-				return explainMissingSubscription(err)
+			if err := confirm.askOnTerminal(cmd, effect); err != nil {
+				return err
 			}
-			if err := json.Unmarshal(response, &moved); err != nil {
-				return fmt.Errorf("decode the response: %w", err)
-			}
-			text := fmt.Sprintf("moved the cursor of %s to %s", args[1], moved.Offset)
-			if moved.Skipped != nil && !s.json { // Scripts parse the standard output.
-				fmt.Fprintln(s.notes, "skipped", withUnit(*moved.Skipped, "message"))
-			}
-			moved.Done = true
-			return printLine(s.out, s.json, moved, text)
+			return s.skipInStream(cmd.Context(), args[0], args[1], offset)
 		},
 	}
 	cmd.Flags().StringVar(&offset, "offset", "", "new `OFFSET` of the cursor; index:N for message N, or now for the end of the stream")
 	cmd.Flags().StringVar(&prefix, "prefix", "", prefixUsage)
+	confirm.addFlag(cmd)
 	return cmd
+}
+
+func (s *subscriptionCommands) skipInStream(ctx context.Context, id, name, offset string) error {
+	var moved struct {
+		Done    bool    `json:"done"`
+		Offset  string  `json:"acked_offset"`
+		Skipped *uint64 `json:"skipped,omitempty"`
+	}
+	response, err := s.request(ctx, http.MethodPost, s.path(id)+"/skip", map[string]string{"stream": name, "offset": offset})
+	if err != nil {
+		return explainMissingSubscription(err)
+	}
+	if err := json.Unmarshal(response, &moved); err != nil {
+		return fmt.Errorf("decode the response: %w", err)
+	}
+	if moved.Skipped != nil && !s.json { // Scripts parse the standard output.
+		fmt.Fprintln(s.notes, "skipped", withUnit(*moved.Skipped, "message"))
+	}
+	moved.Done = true
+	return printLine(s.out, s.json, moved, fmt.Sprintf("moved the cursor of %s to %s", name, moved.Offset))
 }
 
 func (s *subscriptionCommands) setWebhookCommand() *cobra.Command {

@@ -53,6 +53,7 @@ func newSubscriptionReport(d subscriptionDetails, out io.Writer) subscriptionRep
 			r.rows = append(r.rows, lagRow{nameFor(out, s.Path), s.state(), "", s.Index, s.Lag})
 		}
 	}
+	r.Pending = max(r.Pending, uint64(r.pendingStreams))
 	order := []string{"failing", "busy", "stopping", "idle", "absent"} // Each deploy can leave absent workers behind.
 	r.Workers = slices.SortedStableFunc(slices.Values(d.Workers), func(a, b subscriptionWorker) int {
 		return slices.Index(order, a.state()) - slices.Index(order, b.state())

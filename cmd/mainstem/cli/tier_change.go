@@ -29,15 +29,7 @@ func (n *nodeClient) tierChangeCommands(environ []string) []*cobra.Command {
 			"The leader writes a new marker. Uploads begin when all members have found it."),
 		mode("off", stream.TierOff, "Bring all archived data back to the nodes",
 			"Each node needs disk space for all data. Keep tier.url until the state is off."),
-		{
-			Use: "release HOLD", Short: "Release a deleted backup's hold", Args: argCount(1, 1),
-			Long: "Remove the hold of a backup that no longer exists. The cluster can then delete archived data that " +
-				"this backup needs. `mainstem backup list --json` shows the holds of existing backups.",
-			RunE: func(cmd *cobra.Command, args []string) error {
-				return n.change(cmd.Context(), http.MethodPost, wire.TierChangePath, wire.TierChange{Release: args[0]},
-					"the cluster now has no hold "+args[0])
-			},
-		},
+		n.releaseCommand(),
 		{
 			Use: "copy FROM TO", Short: "Copy archived data to another object store", Args: argCount(2, 2),
 			Long: "Copy archived data to another object store. FROM and TO have the form of tier.url. The command " +
@@ -48,6 +40,25 @@ func (n *nodeClient) tierChangeCommands(environ []string) []*cobra.Command {
 			},
 		},
 	}
+}
+
+func (n *nodeClient) releaseCommand() *cobra.Command {
+	var confirm confirmation
+	cmd := &cobra.Command{
+		Use: "release HOLD", Short: "Release a deleted backup's hold", Args: argCount(1, 1),
+		Long: "Remove the hold of a backup that no longer exists. The cluster can then delete archived data that " +
+			"this backup needs. `mainstem backup list --json` shows the holds of existing backups.",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			effect := "would release the hold " + args[0] + "; if its backup exists or is still running, that backup can lose archived data"
+			if err := confirm.askOnTerminal(cmd, effect); err != nil {
+				return err
+			}
+			return n.change(cmd.Context(), http.MethodPost, wire.TierChangePath, wire.TierChange{Release: args[0]},
+				"the cluster now has no hold "+args[0])
+		},
+	}
+	confirm.addFlag(cmd)
+	return cmd
 }
 
 func (n *nodeClient) copyTier(ctx context.Context, fromURL, toURL string, access objectstore.Config) (err error) {

@@ -120,7 +120,7 @@ await inspect("subscription")
 await open("stream/shop/orders", "messages received")
 await click("Subscriptions")
 await seeRow(/^mail\/er Failing /)
-await mainstem("subscription", "delete", "mail/er", "--force")
+await mainstem("subscription", "delete", "mail/er", "--force", "--yes")
 
 // The node of the page becomes the leader, and is then killed.
 await open("cluster", "became the leader")

@@ -72,7 +72,7 @@ await open("subscriptions", "Paused for")
 await click("Resume mailer")
 await page.getByRole("button", { name: "Pause mailer" }).waitFor()
 assert.equal((await work("mailer", { max_streams: 2 })).streams.length, 2)
-await mainstem("subscription", "delete", "mailer", "--force")
+await mainstem("subscription", "delete", "mailer", "--force", "--yes")
 
 // Timers are no backlog and no problem. They come after the pending streams, by their due time.
 await subscribe("remind", undefined, { patterns: ["trials/*", "carts/*"], exclude: ["carts/test"], lease_ttl_ms: 600_000 })
@@ -91,7 +91,7 @@ assert.deepEqual(await texts(".banner:not(:empty)"), [])
 await inspect("subscription with timers")
 await open("stream/carts/a?details=Subscriptions", "3 messages received")
 await seeRow(/^remind Active \d/)
-await mainstem("subscription", "delete", "remind", "--force")
+await mainstem("subscription", "delete", "remind", "--force", "--yes")
 await open("subscriptions", "No subscriptions")
 
 // A stream expires before any worker has seen it.
