@@ -36,6 +36,8 @@ type Info struct {
 	// CloseCause explains ClosedByLease: "failure" if a request has reported one, "expiry" if the lease has expired, or
 	// "unknown". It is "" for other reasons.
 	CloseCause string `json:"close_cause,omitempty"`
+	// CloseWill means that the last message is the will of a failed writer, so that a read ends without an error.
+	CloseWill bool `json:"close_will,omitempty"`
 
 	LeaseSeconds uint64 `json:"lease_seconds,omitempty"` // of the writer of an open stream; only from Head and List
 
@@ -66,6 +68,7 @@ func infoFromHeader(name string, h http.Header) Info {
 		Earliest: h.Get("Stream-Earliest-Offset"), Compact: h.Get("Stream-Compact"),
 		Labels: Labels(h.Get("Stream-Labels")), CloseReason: h.Get("Stream-Close-Reason"), CloseCause: h.Get("Stream-Close-Cause"),
 		TTLAfterCloseSeconds: number("Stream-TTL-After-Close"), LeaseSeconds: number("Stream-Lease"),
+		CloseWill: isTrue(h.Get("Stream-Close-Will")),
 	}
 	if h.Get("Stream-TTL") != "" {
 		info.TTLSeconds = new(number("Stream-TTL"))
@@ -208,6 +211,7 @@ type AppendOptions struct {
 	Checkpoint  string    // name for the start of the append; see AtCheckpoint
 	Labels      Labels    // change together with the append
 	CloseCause  string    // with ClosedByLease: the Info.CloseCause of a stream that is copied; "" reports a failure
+	CloseWill   bool      // with ClosedByLease: the Info.CloseWill of a stream that is copied
 
 	// ID deduplicates the append across processes, for seven days, or at least one if it is trimmed; see Info.Duplicate. It has
 	// up to 1,024 bytes, and replaces Producer. "" means no ID. Only Mainstem supports it. To send many messages
@@ -287,6 +291,9 @@ func (options AppendOptions) header() http.Header {
 		h.Set("Stream-Closed", "true")
 		setUnlessEmpty(h, "Stream-Close-Reason", options.CloseReason)
 		setUnlessEmpty(h, "Stream-Close-Cause", options.CloseCause)
+		if options.CloseWill {
+			h.Set("Stream-Close-Will", "true")
+		}
 	}
 	return h
 }

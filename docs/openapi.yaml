@@ -92,6 +92,7 @@ paths:
         - {$ref: '#/components/parameters/Stream-Labels'}
         - {$ref: '#/components/parameters/Stream-Close-Reason'}
         - {$ref: '#/components/parameters/Stream-Close-Cause'}
+        - {$ref: '#/components/parameters/Stream-Close-Will'}
         - {$ref: '#/components/parameters/Stream-Lease'}
         - {$ref: '#/components/parameters/Stream-Will'}
         - {$ref: '#/components/parameters/Stream-Rules'}
@@ -194,6 +195,7 @@ paths:
         - {$ref: '#/components/parameters/Stream-Labels'}
         - {$ref: '#/components/parameters/Stream-Close-Reason'}
         - {$ref: '#/components/parameters/Stream-Close-Cause'}
+        - {$ref: '#/components/parameters/Stream-Close-Will'}
         - {$ref: '#/components/parameters/Stream-Lease'}
         - {$ref: '#/components/parameters/Stream-Will'}
         - {$ref: '#/components/parameters/Stream-Rules'}
@@ -2085,6 +2087,11 @@ components:
       in: header
       description: 'With `Stream-Close-Reason: lease_expired`, the cause that readers get. Only a copy of a stream needs it.'
       schema: {type: string, enum: [failure, expiry, unknown], default: failure}
+    Stream-Close-Will:
+      name: Stream-Close-Will
+      in: header
+      description: With the cause `failure` or `expiry`, marks the last message as the will. Only a copy of a stream needs it.
+      schema: {type: string, enum: ['true']}
     Stream-Labels:
       name: Stream-Labels
       in: header
@@ -2463,6 +2470,7 @@ components:
         closed: {type: boolean}
         close_reason: {type: string, enum: [request, lease_expired], description: As Stream-Close-Reason.}
         close_cause: {type: string, enum: [failure, expiry, unknown], description: As Stream-Close-Cause.}
+        close_will: {type: boolean, description: As Stream-Close-Will.}
         labels: {type: object, additionalProperties: {type: string}}
         created_at: {type: string, format: date-time}
         size_bytes: {type: integer, format: int64, description: From the earliest retained offset to the tail.}

@@ -96,7 +96,7 @@ func TestUntakenStreamsSurviveARestart(t *testing.T) {
 			others = append(others, stream.Create{Name: stream.Name(fmt.Sprint("other/", i))})
 		}
 		n.apply(others...)
-		n.must(stream.Create{Name: "ttl/1", Labels: "take_within=10", Lifetime: ttl(t, "3600")})
+		n.must(stream.Create{Name: "ttl/1", Labels: "take_within=10", Policy: stream.Policy{Lifetime: ttl(t, "3600")}})
 		n.must(stream.Create{Name: "forever/1", Labels: "take_within=10", Closed: true})
 		n.now += 60_000
 		n.must(stream.Append{Name: "ttl/1", Close: true})

@@ -51,14 +51,12 @@ func (s *Server) parseCreate(c *request.Context, by *replica.Writer) (cmd stream
 	if cmd.ContentType, err = parseContentType(fields); err != nil {
 		return cmd, err
 	}
-	p, err := parsePolicy(h)
-	if err != nil {
+	if cmd.Policy, err = parsePolicy(h); err != nil {
 		return cmd, err
 	}
 	if by.IgnoresRules, err = ignoresRules(fields); err != nil {
 		return cmd, err
 	}
-	cmd.Lifetime, cmd.TTLAfterClose, cmd.Retention = p.Lifetime, p.TTLAfterClose, p.Retention
 	if cmd.Compact, err = parseCompact(h); err != nil {
 		return cmd, err
 	}

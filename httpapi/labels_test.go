@@ -315,6 +315,9 @@ func TestOnlyAnUnfinishedWriterHasACause(t *testing.T) {
 		{"Stream-Close-Cause", "expiry", "Stream-Close-Reason", "request"},
 		{"Stream-Close-Cause", "tired", "Stream-Close-Reason", "lease_expired"},
 		{"Stream-Close-Cause", "", "Stream-Close-Reason", "lease_expired"},
+		{"Stream-Close-Will", "true"},
+		{"Stream-Close-Will", "yes", "Stream-Close-Reason", "lease_expired"},
+		{"Stream-Close-Will", "true", "Stream-Close-Reason", "lease_expired", "Stream-Close-Cause", "unknown"},
 	} {
 		write("PUT", "a", 0, append(header, "Stream-Closed", "true")...).want(t, 400)
 	}

@@ -51,7 +51,7 @@ func TestBacklogsFindWorkThatWaits(t *testing.T) {
 
 	lifetime, err := stream.ParseLifetime(new("3600"), nil)
 	must(err)
-	must(n.apply(ctx, stream.Create{Name: "s", ContentType: "text/plain", Lifetime: lifetime}))
+	must(n.apply(ctx, stream.Create{Name: "s", ContentType: "text/plain", Policy: stream.Policy{Lifetime: lifetime}}))
 	await(n.indexBacklog(storage.ExpiryIndex), false, "")
 	later := &Node{Storage: &Storage{Engine: n.Engine, clusterRef: newClusterRef(),
 		cfg: Config{Environment: Environment{Now: func() time.Time { return time.Now().Add(2 * time.Hour) }}}}}

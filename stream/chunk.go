@@ -7,22 +7,20 @@ import (
 
 // Info describes a stream to readers.
 type Info struct {
-	Incarnation    uint64
-	Aliases        Aliases
-	ContentType    ContentType
-	Lifetime       Lifetime
+	Incarnation uint64
+	Aliases     Aliases
+	ContentType ContentType
+	Policy
 	Deadline       Time   // time at which it expires; 0 for never
 	Earliest, Tail Offset // the first and the last offset that can be read
 	TailIndex      Index  // of the next message
 	Closed         bool
 	CloseReason    CloseReason
-	SoftDeleted    bool // deleted, but its data is kept for forks (§4.2)
-	Retention      Retention
+	SoftDeleted    bool   // deleted, but its data is kept for forks (§4.2)
 	Trimmed        bool   // data before Earliest was removed
 	Compacted      bool   // created with Stream-Compact
 	RecordsStart   uint64 // data before this position was trimmed or compacted
 	LeaseSeconds   uint64 // duration of the writer lease; 0 for none
-	TTLAfterClose  uint64 // see Policy
 	PolicyChanged  bool   // The policy can differ from the request that created the stream.
 	Labels         Labels
 }

@@ -16,7 +16,8 @@ const (
 	ClosedByFailure
 	// ClosedByExpiry means that the lease of the writer has expired.
 	ClosedByExpiry
-	// These two are ClosedByFailure and ClosedByExpiry of a stream whose last message is the will. Only states have them.
+	// These two are ClosedByFailure and ClosedByExpiry of a stream whose last message is the will. A command has them
+	// only if it closes the copy of such a stream.
 	closedByFailureWithWill
 	closedByExpiryWithWill
 	closeReasonEnd
@@ -39,6 +40,11 @@ func (r CloseReason) Cause() string {
 		closedByFailureWithWill: "failure", closedByExpiryWithWill: "expiry"}[r]
 }
 
+// WithWill returns the same reason for a stream that ends with its will, or NoCloseReason if there is none.
+func (r CloseReason) WithWill() CloseReason {
+	return [closeReasonEnd]CloseReason{ClosedByFailure: closedByFailureWithWill, ClosedByExpiry: closedByExpiryWithWill}[r]
+}
+
 // ReasonWithCause returns the reason that has a cause, or NoCloseReason if there is none.
 func ReasonWithCause(cause string) CloseReason {
 	for r := ClosedByLease; r < closeReasonEnd; r++ {
@@ -59,6 +65,9 @@ func (s *State) ReasonForReaders() CloseReason {
 
 // featureLevel returns the level of a command that states the reason.
 func (r CloseReason) featureLevel() byte {
+	if r.EndsWithWill() {
+		return CloseWillFeatureLevel
+	}
 	if r > ClosedByLease {
 		return CloseCauseFeatureLevel
 	}
@@ -80,11 +89,8 @@ func (d *decision) recordedReason(r CloseReason) CloseReason {
 // and reports a failure sends the will as its last message, or a more specific message in its place.
 func (d *decision) recordedReasonOfAppend(c *Append, lease Lease) CloseReason {
 	hasWill := lease.Will != "" && !c.Body.Empty() && d.view.FeatureLevel() >= CloseWillFeatureLevel
-	switch {
-	case hasWill && c.CloseReason == ClosedByFailure:
-		return closedByFailureWithWill
-	case hasWill && c.CloseReason == ClosedByExpiry:
-		return closedByExpiryWithWill
+	if marked := c.CloseReason.WithWill(); hasWill && marked != NoCloseReason {
+		return marked
 	}
 	return d.recordedReason(c.CloseReason)
 }

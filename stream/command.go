@@ -27,19 +27,17 @@ type Command interface {
 type Create struct {
 	Name        Name
 	ContentType ContentType // "" selects the type of the source, or else DefaultContentType
-	Lifetime    Lifetime
+	Policy
 	Closed      bool
 	CloseReason CloseReason // applies only if the command creates a closed stream
 	Body        Payload
 	Fork        *Fork
-	Retention   Retention
 	Compact     bool          // Stream-Compact
 	Lease       *LeaseRequest // applies only if the command creates the stream; nil for none
 	Checkpoint  string        // name for the start of Body; "" for none
 	Labels      Labels        // apply only if the command creates the stream
 
-	TTLAfterClose uint64 // see Policy
-	Defaults      Policy // of the rule for the name; a new stream gets the values that it lacks
+	Defaults Policy // of the rule for the name; a new stream gets the values that it lacks
 
 	If *Condition // nil for none
 }

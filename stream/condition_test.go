@@ -131,7 +131,7 @@ func TestCheckEnvelopeRequiresTheLevelOfConditions(t *testing.T) {
 }
 
 func TestThePolicyInATagIsStable(t *testing.T) {
-	info := Info{PolicyChanged: true, TTLAfterClose: 5, Retention: Retention{Bytes: 7}}
+	info := Info{PolicyChanged: true, Policy: Policy{TTLAfterClose: 5, Retention: Retention{Bytes: 7}}}
 	if got := info.PolicyHash(); got != 1758366513 {
 		t.Errorf("the hash is %d, so stored commands get other results", got)
 	}

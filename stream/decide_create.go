@@ -21,13 +21,10 @@ func (d *decision) create(c Create) (Outcome, *Rejection) {
 	s := State{
 		Incarnation: d.view.LastAllocated() + 1,
 		ContentType: c.ContentType,
-		Lifetime:    c.Lifetime,
+		Policy:      c.Policy,
 		CreatedAt:   d.now,
 		Closed:      c.Closed,
-		Retention:   c.Retention,
 		Labels:      Labels("").With(c.Labels),
-
-		TTLAfterClose: c.TTLAfterClose,
 	}
 	var partial StoredAppend
 	if c.Fork != nil {

@@ -117,7 +117,7 @@ func TestUsesRenewTheTTL(t *testing.T) {
 	uses := map[string]Command{
 		"append":         add("a", "x"),
 		"touch":          Touch{"a"},
-		"re-creation":    Create{Name: "a", ContentType: "text/plain", Lifetime: ttl(t, 10)},
+		"re-creation":    Create{Name: "a", ContentType: "text/plain", Policy: Policy{Lifetime: ttl(t, 10)}},
 		"close":          Append{Name: "a", Close: true},
 		"producer close": by(Append{Name: "a", Close: true}, "p", 0, 0),
 		"duplicate":      by(add("a", "x"), "q", 0, 0),
@@ -126,7 +126,7 @@ func TestUsesRenewTheTTL(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newReplica(t)
 			start := r.now
-			r.must(Create{Name: "a", ContentType: "text/plain", Lifetime: ttl(t, 10)})
+			r.must(Create{Name: "a", ContentType: "text/plain", Policy: Policy{Lifetime: ttl(t, 10)}})
 			r.must(by(add("a", "x"), "q", 0, 0))
 			r.now = start + window - 1
 			r.must(use)
@@ -149,7 +149,7 @@ func TestUsesRenewTheTTL(t *testing.T) {
 
 func TestUsesOfAClosedStreamRenewTheTTL(t *testing.T) {
 	r := newReplica(t)
-	r.must(Create{Name: "a", ContentType: "text/plain", Lifetime: ttl(t, 10)})
+	r.must(Create{Name: "a", ContentType: "text/plain", Policy: Policy{Lifetime: ttl(t, 10)}})
 	r.must(closing(by(add("a", "x"), "p", 0, 0)))
 	for _, c := range []Command{Append{Name: "a", Close: true}, closing(by(add("a", "x"), "p", 0, 0)), Touch{"a"}} {
 		r.now += 9_000
@@ -163,7 +163,7 @@ func TestUsesOfAClosedStreamRenewTheTTL(t *testing.T) {
 func TestUsesDoNotChangeExpiresAt(t *testing.T) {
 	r := newReplica(t)
 	end := r.now + 10_000
-	r.must(Create{Name: "a", ContentType: "text/plain", Lifetime: expiresAt(t, end)})
+	r.must(Create{Name: "a", ContentType: "text/plain", Policy: Policy{Lifetime: expiresAt(t, end)}})
 	for _, c := range []Command{add("a", "x"), Touch{"a"}, Append{Name: "a", Close: true}, Expire{"a"}} {
 		r.now += 2_000
 		r.must(c)
@@ -178,7 +178,7 @@ func TestUsesDoNotChangeExpiresAt(t *testing.T) {
 func TestStreamsThatExpireImmediately(t *testing.T) {
 	for name, l := range map[string]Lifetime{"TTL 0": ttl(t, 0), "past": expiresAt(t, 5), "before 1970": expiresAt(t, -5)} {
 		r := newReplica(t)
-		if out := r.must(Create{Name: "a", ContentType: "text/plain", Lifetime: l}); !out.Created {
+		if out := r.must(Create{Name: "a", ContentType: "text/plain", Policy: Policy{Lifetime: l}}); !out.Created {
 			t.Fatalf("%s: %+v", name, out)
 		}
 		r.rejected(NotFound, add("a", "x"))
@@ -206,7 +206,7 @@ func TestEveryCommandRemovesAnExpiredStream(t *testing.T) {
 		for _, soft := range []bool{false, true} {
 			t.Run(name+" soft "+strconv.FormatBool(soft), func(t *testing.T) {
 				r := newReplica(t)
-				r.must(Create{Name: "a", ContentType: "text/plain", Lifetime: ttl(t, 1)})
+				r.must(Create{Name: "a", ContentType: "text/plain", Policy: Policy{Lifetime: ttl(t, 1)}})
 				r.must(by(add("a", "x"), "p", 0, 0))
 				if soft {
 					c := fork("keeper", "a", nil, 0)

@@ -275,8 +275,8 @@ func TestRepeatedForkComparesTheForkPoint(t *testing.T) {
 		"another type": {fork("f", "src", nil, 0),
 			Create{Name: "f", ContentType: "text/html", Fork: &Fork{Source: "src"}}, false},
 		"TTL added": {fork("f", "src", nil, 0),
-			Create{Name: "f", Lifetime: ttl(t, 9), Fork: &Fork{Source: "src"}}, false},
-		"TTL dropped": {Create{Name: "f", Lifetime: ttl(t, 9), Fork: &Fork{Source: "src"}},
+			Create{Name: "f", Policy: Policy{Lifetime: ttl(t, 9)}, Fork: &Fork{Source: "src"}}, false},
+		"TTL dropped": {Create{Name: "f", Policy: Policy{Lifetime: ttl(t, 9)}, Fork: &Fork{Source: "src"}},
 			fork("f", "src", nil, 0), false},
 	}
 	for name, tt := range tests {
@@ -322,7 +322,7 @@ func TestForkLifetimeTable(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			r := newReplica(t)
-			r.must(Create{Name: "src", ContentType: "text/plain", Lifetime: tt.source, Body: Payload{Data: []byte("x")}})
+			r.must(Create{Name: "src", ContentType: "text/plain", Policy: Policy{Lifetime: tt.source}, Body: Payload{Data: []byte("x")}})
 			r.now += 50_000
 			c := fork("f", "src", nil, 0)
 			c.Lifetime = tt.request

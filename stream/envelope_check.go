@@ -194,7 +194,7 @@ func (c *Create) check() error {
 			return errOutOfRange
 		}
 	}
-	if !c.policy().isInRange() || !c.Defaults.isInRange() || c.Labels != "" && !c.Labels.isChange() {
+	if !c.Policy.isInRange() || !c.Defaults.isInRange() || c.Labels != "" && !c.Labels.isChange() {
 		return errOutOfRange
 	}
 	if c.Lease != nil && c.Lease.check() != nil || c.Checkpoint != "" && !isCheckpointName(c.Checkpoint) {

@@ -67,10 +67,10 @@ func TestCheckRejectsInvalidCommands(t *testing.T) {
 		"fork with a framed body and no type": envelopeOf(Create{Name: "a", Fork: &Fork{Source: "b"},
 			Body: Payload{Data: []byte("1")}}),
 		"fork without a source": envelopeOf(Create{Name: "a", Fork: &Fork{}}),
-		"TTL out of range":      envelopeOf(Create{Name: "a", Lifetime: Lifetime{kind: lifetimeTTL, ttl: 1 << 63}}),
+		"TTL out of range":      envelopeOf(Create{Name: "a", Policy: Policy{Lifetime: Lifetime{kind: lifetimeTTL, ttl: 1 << 63}}}),
 		"malformed expiry time": envelopeOf(Create{Name: "a",
-			Lifetime: Lifetime{kind: lifetimeExpiresAt, at: 5, text: "soon"}}),
-		"retention out of range": envelopeOf(Create{Name: "a", Retention: Retention{Age: 1 << 63}}),
+			Policy: Policy{Lifetime: Lifetime{kind: lifetimeExpiresAt, at: 5, text: "soon"}}}),
+		"retention out of range": envelopeOf(Create{Name: "a", Policy: Policy{Retention: Retention{Age: 1 << 63}}}),
 	} {
 		t.Run(name, func(t *testing.T) {
 			if err := CheckEnvelope(envelope, anyControl); err == nil {

@@ -502,7 +502,7 @@ func (g *generator) lifetime() Lifetime {
 }
 
 func (g *generator) create(f *Fork) Create {
-	c := Create{Name: g.name(), Lifetime: g.lifetime(), Retention: g.retention(), Fork: f, Closed: g.IntN(12) == 0}
+	c := Create{Name: g.name(), Policy: Policy{Lifetime: g.lifetime(), Retention: g.retention()}, Fork: f, Closed: g.IntN(12) == 0}
 	c.ContentType = pick[ContentType](g, "text/plain", "text/plain", "application/json", "")
 	if f != nil && g.IntN(6) > 0 {
 		c.ContentType = ""

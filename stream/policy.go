@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Policy determines how long a stream and its data stay. The zero value keeps everything.
+// Policy determines how long a stream and its data stay. The zero value keeps everything. Create, State and Info embed it.
 type Policy struct {
 	Lifetime      Lifetime
 	TTLAfterClose uint64 // in seconds; it replaces Lifetime when the stream is closed; 0 for none
@@ -46,22 +46,19 @@ func (p Policy) isInRange() bool {
 	return max(p.Lifetime.ttl, p.TTLAfterClose, p.Retention.Age) <= TTLSecondsMax && p.Retention.Bytes <= IntegerMax
 }
 
-func (c *Create) policy() Policy { return Policy{c.Lifetime, c.TTLAfterClose, c.Retention} }
-func (s *State) policy() Policy  { return Policy{s.Lifetime, s.TTLAfterClose, s.Retention} }
-
 // requested returns the policy in the request that created the stream.
 func (s *State) requested() Policy {
 	if s.Requested != nil {
 		return *s.Requested
 	}
-	return s.policy()
+	return s.Policy
 }
 
 // applyDefaults gives the new stream s the values of c.Defaults that it has neither from c nor from its
 // source. A lifetime of the client excludes both TTLs of the rule, which could delete the stream earlier
 // than the client expects. A stream with rows gets no retention, which would remove current rows.
 func (c *Create) applyDefaults(s *State, now Time) {
-	before, defaults := s.policy(), c.Defaults
+	before, defaults := s.Policy, c.Defaults
 	if !before.expires() && defaults.expires() {
 		s.Lifetime, s.TTLAfterClose, s.LifetimeFromRule = defaults.Lifetime, defaults.TTLAfterClose, true
 	}
@@ -71,8 +68,8 @@ func (c *Create) applyDefaults(s *State, now Time) {
 			Age:   cmp.Or(s.Retention.Age, defaults.Retention.Age),
 		}, now)
 	}
-	if s.policy() != before || s.TTLAfterClose != 0 {
-		requested := c.policy()
+	if s.Policy != before || s.TTLAfterClose != 0 {
+		requested := c.Policy
 		s.Requested = &requested
 	}
 	s.applyTTLAfterClose()
@@ -99,7 +96,7 @@ func (s *State) policyForForks(now Time) Policy {
 	if p := s.BeforeClose; p != nil && (p.Lifetime.kind != lifetimeExpiresAt || p.Lifetime.at > now) {
 		return *p
 	}
-	return s.policy()
+	return s.Policy
 }
 
 // setRetention replaces the retention. A trim at trimAt applies it to the existing data.

@@ -22,8 +22,8 @@ func creating(a Append) Append {
 
 func (r *replica) wantPolicy(name Name, want Policy) {
 	r.t.Helper()
-	if s := r.streams[name]; s.policy() != want || s.Deadline != want.Lifetime.deadline(r.now) {
-		r.t.Fatalf("%s: got %+v with deadline %d, want %+v", name, s.policy(), s.Deadline, want)
+	if s := r.streams[name]; s.Policy != want || s.Deadline != want.Lifetime.deadline(r.now) {
+		r.t.Fatalf("%s: got %+v with deadline %d, want %+v", name, s.Policy, s.Deadline, want)
 	}
 }
 
@@ -34,10 +34,10 @@ func TestDefaultsFillWhatTheRequestOmits(t *testing.T) {
 		want    Policy
 	}{
 		"nothing":     {Create{}, ofRule},
-		"TTL":         {Create{Lifetime: ttl(t, 5)}, Policy{ttl(t, 5), 0, ofRule.Retention}},
-		"expiry time": {Create{Lifetime: fixed}, Policy{fixed, 0, ofRule.Retention}},
-		"after close": {Create{TTLAfterClose: 7}, Policy{Lifetime{}, 7, ofRule.Retention}},
-		"size":        {Create{Retention: Retention{Bytes: 5}}, Policy{ofRule.Lifetime, 60, Retention{5, 600}}},
+		"TTL":         {Create{Policy: Policy{Lifetime: ttl(t, 5)}}, Policy{ttl(t, 5), 0, ofRule.Retention}},
+		"expiry time": {Create{Policy: Policy{Lifetime: fixed}}, Policy{fixed, 0, ofRule.Retention}},
+		"after close": {Create{Policy: Policy{TTLAfterClose: 7}}, Policy{Lifetime{}, 7, ofRule.Retention}},
+		"size":        {Create{Policy: Policy{Retention: Retention{Bytes: 5}}}, Policy{ofRule.Lifetime, 60, Retention{5, 600}}},
 		"closed":      {Create{Closed: true}, Policy{ttl(t, 60), 0, ofRule.Retention}},
 		"compacted":   {Create{Compact: true, ContentType: "application/json"}, Policy{ofRule.Lifetime, 60, Retention{}}},
 	} {
@@ -212,7 +212,7 @@ func TestPolicyBytesAreGolden(t *testing.T) {
 	const policy = "01901c3c64d804"
 	for want, c := range map[string]Command{
 		"010173000000000004" + policy:                                       ruled(Create{Name: "s"}),
-		"0101730000000000" + "0507":                                         Create{Name: "s", TTLAfterClose: 7},
+		"0101730000000000" + "0507":                                         Create{Name: "s", Policy: Policy{TTLAfterClose: 7}},
 		"020173080000" + policy + "0000":                                    creating(Append{Name: "s"}),
 		hex.EncodeToString([]byte{byte(kindSetPolicy)}) + "017303" + policy: SetPolicy{Name: "s", Parts: 3, Policy: ofRule},
 	} {
@@ -238,7 +238,7 @@ func TestPolicyBytesAreGolden(t *testing.T) {
 			t.Errorf("%+v was accepted", c)
 		}
 	}
-	s := State{Incarnation: 1, TTLAfterClose: 7, Requested: &ofRule, LifetimeFromRule: true, BeforeClose: &ofRule}
+	s := State{Incarnation: 1, Policy: Policy{TTLAfterClose: 7}, Requested: &ofRule, LifetimeFromRule: true, BeforeClose: &ofRule}
 	b := AppendState(nil, &s)
 	got, err := DecodeState(b)
 	if want := "0e070f" + policy + "1011" + policy; err != nil || !reflect.DeepEqual(got, s) || hex.EncodeToString(b[len(b)-19:]) != want {

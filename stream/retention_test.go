@@ -25,7 +25,7 @@ func TestADueStreamKeepsItsPlaceInTheTrimQueue(t *testing.T) {
 func TestAnAgeLimitWaitsForAtMostAnEighthOrAnHour(t *testing.T) {
 	for age, period := range map[uint64]Time{1: 125, 80: 10_000, 8 * 3600: 3_600_000, TTLSecondsMax: 3_600_000} {
 		for incarnation := range uint64(300) {
-			s, d := &State{Incarnation: incarnation * 977, Retention: Retention{Age: age}}, decision{view: &replica{level: FeatureLevel}}
+			s, d := &State{Incarnation: incarnation * 977, Policy: Policy{Retention: Retention{Age: age}}}, decision{view: &replica{level: FeatureLevel}}
 			times := map[Time]bool{}
 			for at := Time(1e12); at < 1e12+period; at += period / 25 {
 				due := d.ageTrimTime(s, at)

@@ -8,7 +8,7 @@ import "slices"
 type State struct {
 	Incarnation     uint64
 	ContentType     ContentType
-	Lifetime        Lifetime
+	Policy          // TTLAfterClose is 0 once the stream is closed.
 	CreatedAt       Time
 	Deadline        Time   // time at which it expires; 0 for never
 	IndexedDeadline Time   // deadline in the expiry index, never later than Deadline; 0 for no entry
@@ -27,7 +27,6 @@ type State struct {
 	Compaction      *Compaction // nil unless the stream is compacted or inherits rows
 	IDs             *IDTables   // nil without message IDs; a fork inherits none
 
-	Retention        Retention
 	Earliest         uint64 // start of the records that can be read
 	FreedTo          uint64 // own data before this position was removed, except what forks inherit
 	Pins             []Pin  // own data that forks inherit
@@ -40,7 +39,6 @@ type State struct {
 	Checkpoints Checkpoints
 	Labels      Labels // A fork inherits none, and a deleted stream keeps none.
 
-	TTLAfterClose    uint64  // see Policy; 0 once the stream is closed
 	LifetimeFromRule bool    // Lifetime and TTLAfterClose come from Create.Defaults
 	Requested        *Policy // of the request that created the stream; nil if the policy has not changed
 	BeforeClose      *Policy // the lifetimes of a client that the close has replaced, for forks; nil for none
@@ -71,16 +69,16 @@ type Origin struct {
 // Storage reads both from the last record, so an append that changes nothing else writes no state.
 func (s *State) EqualExceptEnd(o *State) bool {
 	return s.Incarnation == o.Incarnation && s.ContentType == o.ContentType && s.CreatedAt == o.CreatedAt &&
-		s.Lifetime == o.Lifetime && s.Deadline == o.Deadline && s.IndexedDeadline == o.IndexedDeadline &&
+		s.Policy == o.Policy && s.Deadline == o.Deadline && s.IndexedDeadline == o.IndexedDeadline &&
 		s.WrittenAt == o.WrittenAt && s.HeldUntil == o.HeldUntil &&
 		s.NextIndex.IsSet() == o.NextIndex.IsSet() && s.Unnumbered == o.Unnumbered &&
 		slices.Equal(s.Checkpoints, o.Checkpoints) && s.Labels == o.Labels && s.CloseReason == o.CloseReason &&
-		s.TTLAfterClose == o.TTLAfterClose && s.LifetimeFromRule == o.LifetimeFromRule &&
+		s.LifetimeFromRule == o.LifetimeFromRule &&
 		equalPointees(s.Requested, o.Requested) && equalPointees(s.BeforeClose, o.BeforeClose) &&
 		s.Closed == o.Closed && equalPointees(s.ClosedBy, o.ClosedBy) && s.Seq == o.Seq && s.Lease == o.Lease &&
 		s.SoftDeleted == o.SoftDeleted && s.ForkCount == o.ForkCount && s.OwnStart == o.OwnStart &&
 		equalPointees(s.Origin, o.Origin) && slices.Equal(s.Inherited, o.Inherited) && slices.Equal(s.Pins, o.Pins) &&
-		s.Retention == o.Retention && s.TrimAt == o.TrimAt && s.Earliest == o.Earliest &&
+		s.TrimAt == o.TrimAt && s.Earliest == o.Earliest &&
 		s.FreedTo == o.FreedTo && s.RetainedForForks == o.RetainedForForks && s.ErasedTo == o.ErasedTo &&
 		equalPointees(s.Compaction, o.Compaction) && slices.Equal(s.Aliases, o.Aliases) && equalPointees(s.IDs, o.IDs)
 }
@@ -221,7 +219,7 @@ func (s *State) Info() Info {
 		Incarnation:  s.Incarnation,
 		Aliases:      s.Aliases,
 		ContentType:  s.ContentType,
-		Lifetime:     s.Lifetime,
+		Policy:       s.Policy,
 		Deadline:     s.Deadline,
 		Earliest:     s.EarliestOffset(),
 		Tail:         s.Tail(),
@@ -230,13 +228,11 @@ func (s *State) Info() Info {
 		CloseReason:  s.ReasonForReaders(),
 		Labels:       s.Labels,
 		SoftDeleted:  s.SoftDeleted,
-		Retention:    s.Retention,
 		Trimmed:      s.IsTrimmed(),
 		Compacted:    s.IsCompacted(),
 		RecordsStart: s.Earliest,
 		LeaseSeconds: s.Lease.Seconds,
 
-		TTLAfterClose: s.TTLAfterClose,
 		PolicyChanged: s.Requested != nil,
 	}
 }

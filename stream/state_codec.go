@@ -121,7 +121,7 @@ func DecodeState(b []byte) (State, error) {
 	s := State{
 		Incarnation:     d.uvarint(),
 		ContentType:     d.contentType(),
-		Lifetime:        d.lifetime(),
+		Policy:          Policy{Lifetime: d.lifetime()},
 		CreatedAt:       Time(d.varint()),
 		Deadline:        Time(d.varint()),
 		IndexedDeadline: Time(d.varint()),

@@ -73,7 +73,7 @@ func describeAll(t *testing.T, base string) map[string]string {
 		var b strings.Builder
 		expires, _ := time.Parse(time.RFC3339, s.ExpiresAt)
 		fmt.Fprintln(&b, s.ContentType, s.Closed, expires.UnixMilli(), s.Compact, s.RetentionBytes, s.RetentionAgeSeconds, s.Labels,
-			s.CloseReason, s.CloseCause, s.TTLAfterCloseSeconds)
+			s.CloseReason, s.CloseCause, s.CloseWill, s.TTLAfterCloseSeconds)
 		if s.TTLSeconds != nil {
 			fmt.Fprintln(&b, *s.TTLSeconds)
 		}
@@ -244,13 +244,14 @@ func TestTheCopyOfALeasedStreamFromABackupStaysOpen(t *testing.T) {
 func TestTheAdviceForACopyWithoutItsLeaseWorks(t *testing.T) {
 	_, from := dev(t)
 	_, to := dev(t)
-	streamRequest(t, "PUT", from+"/s", "a", "Stream-Lease", "3600")
+	streamRequest(t, "PUT", from+"/s", "a", "Stream-Lease", "3600", "Stream-Will", "lost", "Stream-Labels", "state=running&draft=1")
 	early, notes, _ := tool(t, from, "", "export")
 	if !strings.Contains(notes, "copy it again") {
 		t.Fatalf("got the advice %q", notes)
 	}
 	works(t, to, early, "", "import")
-	streamRequest(t, "POST", from+"/s", "", "Stream-Closed", "true", "Stream-Close-Reason", "lease_expired")
+	streamRequest(t, "POST", from+"/s", "lost", "Content-Type", "application/octet-stream", "Stream-Closed", "true",
+		"Stream-Close-Reason", "lease_expired", "Stream-Labels", "state=failed&draft=")
 	works(t, to, works(t, from, "", "", "export"), "", "import")
 	wantStreams(t, to, describeAll(t, from))
 }

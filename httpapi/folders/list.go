@@ -41,19 +41,14 @@ type listedStream struct {
 	Closed      bool        `json:"closed"`
 	CloseReason string      `json:"close_reason,omitempty"`
 	CloseCause  string      `json:"close_cause,omitempty"`
+	CloseWill   bool        `json:"close_will,omitempty"`
 	Labels      labelObject `json:"labels"`
 	CreatedAt   string      `json:"created_at"`
 	SizeBytes   uint64      `json:"size_bytes"`
 	LastWriteAt string      `json:"last_write_at,omitempty"`
-	TTL         *uint64     `json:"ttl_seconds,omitempty"`
-	ExpiresAt   string      `json:"expires_at,omitempty"`
-	ForkedFrom  stream.Name `json:"forked_from,omitempty"`
-
-	TTLAfterClose  uint64 `json:"ttl_after_close_seconds,omitempty"`
-	LeaseSeconds   uint64 `json:"lease_seconds,omitempty"`
-	RetentionBytes uint64 `json:"retention_bytes,omitempty"`
-	RetentionAge   uint64 `json:"retention_age_seconds,omitempty"`
-	Compact        string `json:"compact,omitempty"`
+	stream.Settings
+	ForkedFrom   stream.Name `json:"forked_from,omitempty"`
+	LeaseSeconds uint64      `json:"lease_seconds,omitempty"`
 	// Earliest is the earliest retained offset. It is set if data was removed.
 	Earliest string   `json:"earliest_offset,omitempty"`
 	Actions  []string `json:"actions,omitempty"`
@@ -132,23 +127,15 @@ func (l *listRequest) selects(name stream.Name, s *stream.State) bool {
 func (l *listRequest) describeStream(name stream.Name, s *stream.State) listedStream {
 	listed := listedStream{
 		Name: name, ContentType: string(s.ContentType), NextOffset: s.Tail().String(), Closed: s.Closed,
-		CreatedAt: formatTime(s.CreatedAt), ExpiresAt: s.Lifetime.ExpiresAtText(),
-		RetentionBytes: s.Retention.Bytes, RetentionAge: s.Retention.Age, LeaseSeconds: s.Lease.Seconds,
-		TTLAfterClose: s.TTLAfterClose, CloseReason: s.CloseReason.String(), Labels: labelObject(s.Labels),
-		SizeBytes: sizeOf(s), CloseCause: s.ReasonForReaders().Cause(),
+		CreatedAt: formatTime(s.CreatedAt), Settings: s.Settings(), LeaseSeconds: s.Lease.Seconds,
+		CloseReason: s.CloseReason.String(), CloseCause: s.ReasonForReaders().Cause(), CloseWill: s.CloseReason.EndsWithWill(),
+		Labels: labelObject(s.Labels), SizeBytes: sizeOf(s),
 	}
 	if at := lastWriteOf(s); at != 0 {
 		listed.LastWriteAt = formatTime(at)
 	}
 	if l.query.actions {
 		listed.Actions = permittedActions(l.Principal, name)
-	}
-	if ttl, ok := s.Lifetime.TTL(); ok {
-		seconds := uint64(ttl / time.Second)
-		listed.TTL = &seconds
-	}
-	if s.IsCompacted() {
-		listed.Compact = stream.CompactState
 	}
 	if s.IsTrimmed() {
 		listed.Earliest = s.EarliestOffset().String()

@@ -10,6 +10,7 @@ const (
 	CheckpointField Field = iota
 	CloseCauseField
 	CloseReasonField
+	CloseWillField
 	ClosedField
 	ContentTypeField
 	CreateField
@@ -38,6 +39,7 @@ var fieldNames = [fieldCount]string{
 	IncarnationField: Incarnation, LabelsField: Labels, LeaseField: Lease, ProducerEpochField: ProducerEpoch,
 	ProducerIDField: ProducerID, ProducerSeqField: ProducerSeq, RulesField: Rules, SeqField: Seq, TicketField: Ticket,
 	TimingField: Timing, WillField: Will, MessageIDField: MessageID, MessageIDsField: MessageIDs, CreateField: Create,
+	CloseWillField: CloseWill,
 }
 
 var fieldsByName = func() map[string]Field {

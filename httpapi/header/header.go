@@ -108,6 +108,7 @@ var (
 		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-Expected-Offset", "Stream-Delete-If-Empty",
 		"Stream-TTL-After-Close", "Stream-Rules", "Stream-Create", "Stream-Message-Id", "Stream-Message-Ids",
 		"Stream-Checkpoint", "Stream-Incarnation", "Stream-Ticket", "Stream-Labels", "Stream-Close-Reason", "Stream-Close-Cause",
+		"Stream-Close-Will",
 	}, ", ")
 	CORSResponse = strings.Join([]string{
 		"Content-Type", "Content-Length", "ETag", "Location", "Retry-After", "Allow",
@@ -162,9 +163,27 @@ func ParseLabels(h *Fields) (stream.Labels, error) {
 	return stream.ParseLabels(query)
 }
 
-// ParseCloseReason returns the reason that a request states in Stream-Close-Reason and Stream-Close-Cause. It is
-// stream.NoCloseReason for an ordinary close, which all feature levels support.
+// ParseCloseReason returns the reason that a request states in Stream-Close-Reason, Stream-Close-Cause and Stream-Close-Will.
+// It is stream.NoCloseReason for an ordinary close, which all feature levels support.
 func ParseCloseReason(h *Fields, closes bool) (stream.CloseReason, error) {
+	reason, err := parseReasonAndCause(h, closes)
+	if err != nil {
+		return reason, err
+	}
+	mark, ok, err := h.Single(CloseWillField)
+	switch {
+	case !ok:
+		return reason, err
+	case !strings.EqualFold(mark, "true"):
+		return reason, problem.Invalid(CloseWill, "has an unknown value", "send true, or omit the header")
+	case reason.WithWill() == stream.NoCloseReason:
+		return reason, problem.Invalid(CloseWill, "needs a close with the cause failure or expiry",
+			"send the Stream-Close-Reason and Stream-Close-Cause of the original, or omit the header")
+	}
+	return reason.WithWill(), nil
+}
+
+func parseReasonAndCause(h *Fields, closes bool) (stream.CloseReason, error) {
 	text, ok, err := h.Single(CloseReasonField)
 	switch {
 	case !ok:

@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	gotypes "go/types"
 	"maps"
 	"net/http"
 	"path"
@@ -194,7 +195,15 @@ func (n *node) compareTypes() {
 				types[spec.Name.Name] = s
 			}
 		}
+		for _, spec := range syntaxOf[*ast.TypeSpec](n.t, "stream") { // Other packages embed its types.
+			if s, ok := spec.Type.(*ast.StructType); ok {
+				types["stream."+spec.Name.Name] = s
+			}
+		}
 		for name := range types {
+			if strings.HasPrefix(name, "stream.") {
+				continue
+			}
 			if _, listed := schemas[name]; !listed && slices.Contains(servingPackages, pkg) && len(fieldsOf(types, name)) > 0 {
 				n.t.Errorf("%s.%s has JSON fields; describe it, and add it to schemaOfType", pkg, name)
 			}
@@ -223,8 +232,8 @@ func fieldsOf(types map[string]*ast.StructType, name string) map[string]bool {
 		return fields
 	}
 	for _, field := range types[name].Fields.List {
-		if embedded, ok := field.Type.(*ast.Ident); ok && field.Names == nil {
-			maps.Copy(fields, fieldsOf(types, embedded.Name))
+		if field.Names == nil && field.Tag == nil {
+			maps.Copy(fields, fieldsOf(types, gotypes.ExprString(field.Type)))
 		} else if field.Tag != nil {
 			key, options, _ := strings.Cut(reflect.StructTag(strings.Trim(field.Tag.Value, "`")).Get("json"), ",")
 			if key != "" && key != "-" {

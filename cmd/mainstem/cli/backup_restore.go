@@ -263,12 +263,10 @@ func (r *backupRestore) originalOf(ctx context.Context, c *backup.Chain, s backu
 	if s.State.Deadline > 0 && int64(s.State.Deadline) <= time.Now().UnixMilli() {
 		o.expiredAt = s.State.Lifetime.ExpiresAtText() // A TTL has none, and begins again.
 	}
-	o.Options, err = createOptionsOf(s)
+	o.Options, err = migrate.CopyOptions(string(s.State.ContentType), client.Labels(s.State.Labels.Query()), s.State.Settings())
 	contentType := o.Options.ContentType
 	o.Messages = func(add func([]byte) error) (migrate.End, error) {
-		end := migrate.End{Closed: s.State.Closed, Reason: s.State.CloseReason.String(),
-			Cause: s.State.ReasonForReaders().Cause()}
-		return end, c.ReadStream(ctx, s, restoreBatchBytes, func(data []byte) error {
+		return migrate.EndOfState(&s.State), c.ReadStream(ctx, s, restoreBatchBytes, func(data []byte) error {
 			onRead(len(data))
 			if s.State.ContentType.JSON() { // In the backup, a comma follows each message.
 				data = slices.Concat([]byte{'['}, bytes.TrimSuffix(data, []byte{','}), []byte{']'})
@@ -292,22 +290,4 @@ func (r *backupRestore) checkLosses(s backup.Stream) {
 	if len(s.State.Checkpoints) > 0 {
 		r.losses.Report(migrate.LostCheckpoints, original.Name)
 	}
-}
-
-// createOptionsOf returns the properties of a stream in a backup.
-func createOptionsOf(s backup.Stream) (o client.CreateOptions, err error) {
-	o.ContentType, o.Labels = string(s.State.ContentType), client.Labels(s.State.Labels.Query())
-	if ttl, ok := s.State.Lifetime.TTL(); ok {
-		o.TTL = ttl
-	}
-	o.TTLAfterClose = migrate.Seconds(s.State.TTLAfterClose)
-	o.RetentionBytes = int64(s.State.Retention.Bytes)
-	if s.State.IsCompacted() {
-		o.Compact = stream.CompactState
-	}
-	o.RetentionAge = time.Duration(s.State.Retention.Age) * time.Second
-	if text := s.State.Lifetime.ExpiresAtText(); text != "" {
-		o.ExpiresAt, err = time.Parse(time.RFC3339, text)
-	}
-	return o, err
 }

@@ -33,9 +33,10 @@ const exportFormatHelp = `The format is version 1 of durable-streams-server, so 
 A name is unescaped text. If this is ambiguous, the member path has the escaped name. Offsets are hexadecimal. For a
 stream with a TTL, expires_at is the time at which it expires without further use.
 
-Only Mainstem writes retention_bytes, retention_age_seconds, compact, labels, and content_type_base64 for a content type
-that is not UTF-8. It also adds three members beside closed: close_reason if it is lease_expired, its close_cause, and
-close_labels with the changes of the labels if the stream was closed during the export.
+Only Mainstem writes ttl_after_close_seconds, retention_bytes, retention_age_seconds, compact, labels, and
+content_type_base64 for a content type that is not UTF-8. It also adds four members beside closed: close_reason if it is
+lease_expired, its close_cause, close_will if the last message is the will, and close_labels with the changes of the
+labels if the stream was closed during the export.
 
 `
 

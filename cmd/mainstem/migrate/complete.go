@@ -15,7 +15,7 @@ func (s Stream) Compare(ctx context.Context, target *client.Client) (isIncomplet
 }
 
 // Complete is Compare, and adds what is missing. It calls permit before each change, and returns the tail. The stream keeps its
-// lifetime, its retention and any labels that it has.
+// lifetime and its retention. It keeps any labels that it has, unless Complete closes it.
 func (s Stream) Complete(ctx context.Context, target *client.Client, permit func() error) (tail string, wasIncomplete bool, err error) {
 	return s.complete(ctx, target, permit)
 }
@@ -58,9 +58,12 @@ func (s Stream) complete(ctx context.Context, target *client.Client, permit func
 	case end.isHiddenBy(c.existing):
 		return "", false, existsError(s.Name, " as a complete stream, although the writer of the original has failed")
 	case c.existing.Closed:
+		end.reportLosses(c.existing, s.Losses)
 		return c.targetOffset, false, nil
 	}
-	if c.existing.Labels == "" && s.Options.Labels != "" {
+	if end.Closed { // The labels of an earlier copy can describe a writer that has ended since.
+		end.Labels = labelChange(c.existing.Labels, withChange(s.Options.Labels, end.Labels))
+	} else if c.existing.Labels == "" && s.Options.Labels != "" {
 		err = change(func() error {
 			_, err := target.SetLabels(ctx, s.Name, s.Options.Labels)
 			return err

@@ -121,6 +121,8 @@ func (c *streamCopy) attempt(ctx context.Context) error {
 		return errDiffers
 	case end.Closed && !c.existing.Closed:
 		err = end.close(ctx, c.target, c.info.Name, c.targetOffset, c.losses)
+	default:
+		end.reportLosses(c.existing, c.losses)
 	}
 	return wrap("close the copy", err)
 }
@@ -199,25 +201,13 @@ func discardsData(s client.Info) bool {
 	return s.Earliest != "" || s.Compact != "" || s.RetentionBytes > 0 || s.RetentionAgeSeconds > 0
 }
 
-// createOptions returns the properties of the source.
-func (c *streamCopy) createOptions() (o client.CreateOptions, err error) {
-	o = client.CreateOptions{ContentType: c.info.ContentType, Compact: c.info.Compact,
-		TTLAfterClose: Seconds(c.info.TTLAfterCloseSeconds), IgnoreRules: true, Labels: c.info.Labels,
-		RetentionBytes: int64(c.info.RetentionBytes), RetentionAge: Seconds(c.info.RetentionAgeSeconds)}
-	switch {
-	case c.info.TTLSeconds != nil: // If the source sends both, a fixed time could delete a stream that is in use.
-		if o.TTL = Seconds(*c.info.TTLSeconds); o.TTL == 0 {
-			return o, errMissing
-		}
-	case c.info.ExpiresAt != "":
-		if o.ExpiresAt, err = time.Parse(time.RFC3339, c.info.ExpiresAt); err != nil {
-			return o, wrap("parse the expiry time of the source", err)
-		}
-		if !o.ExpiresAt.After(time.Now()) {
-			return o, errMissing
-		}
+// createOptions returns the properties of the source, or errMissing if it has expired.
+func (c *streamCopy) createOptions() (client.CreateOptions, error) {
+	o, err := CopyOptions(c.info.ContentType, c.info.Labels, settingsOf(c.info))
+	if c.info.TTLSeconds != nil && o.TTL == 0 || !o.ExpiresAt.IsZero() && !o.ExpiresAt.After(time.Now()) {
+		return o, errMissing
 	}
-	return o, nil
+	return o, err
 }
 
 func (c *streamCopy) create(ctx context.Context) (info client.Info, err error) {

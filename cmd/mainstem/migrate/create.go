@@ -31,7 +31,7 @@ type Messages func(add func(message []byte) error) (End, error)
 // Stream is a stream that must be created on a target.
 type Stream struct {
 	Name     string
-	Options  client.CreateOptions // without data
+	Options  client.CreateOptions // from CopyOptions
 	Messages Messages
 	Losses   *Losses
 }
@@ -55,7 +55,6 @@ func CheckDeleted(ctx context.Context, target *client.Client, name string) error
 // Create creates the stream with all messages, and returns its tail. After an error, it deletes the
 // incomplete stream, which would look like a complete one, unless another client has appended to it.
 func (s Stream) Create(ctx context.Context, target *client.Client) (tail string, err error) {
-	s.Options.IgnoreRules = true // A copy must not lose data that its original keeps.
 	info, created, err := target.Create(ctx, s.Name, s.Options)
 	if IsRejection(err) {
 		return "", explainBlocked(s.Name, err)

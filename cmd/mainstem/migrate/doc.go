@@ -22,7 +22,7 @@
 //	create.go      a new stream that is complete or absent, and the size of appends
 //	complete.go    the rest of a stream from a file or a backup
 //	end.go         the close of a copy, with its reason
-//	policy.go      changes of the lifetime and the retention
+//	settings.go    the settings of a copy, and their changes
 //	losses.go      the warnings about what a copy lacks
 //	content.go     data without the boundaries of responses
 //	positions.go   the file that shortens the comparison after a restart

@@ -39,16 +39,14 @@ type ExportedStream struct {
 
 // ExportedConfig contains the properties with which a stream was created.
 type ExportedConfig struct {
-	ContentType   string  `json:"content_type"`
+	ContentType string `json:"content_type"`
+	// TTL and Expiry hide their counterparts in Settings, because the format has null for a missing value.
 	TTL           *uint64 `json:"ttl_seconds"`
-	ExpiresAt     *string `json:"expires_at"`
+	Expiry        *string `json:"expires_at"`
 	CreatedClosed bool    `json:"created_closed"`
 
 	// Mainstem only.
-	RetentionBytes uint64        `json:"retention_bytes,omitempty"`
-	Compact        string        `json:"compact,omitempty"`
-	RetentionAge   uint64        `json:"retention_age_seconds,omitempty"`
-	TTLAfterClose  uint64        `json:"ttl_after_close_seconds,omitempty"`
+	stream.Settings
 	Labels         client.Labels `json:"labels,omitempty"`
 	RawContentType []byte        `json:"content_type_base64,omitempty"` // if it is not UTF-8, which JSON needs
 }
@@ -145,9 +143,7 @@ func (e *ExportWriter) Close() error {
 // Describe returns the fields of a stream in an export that is written at now.
 func Describe(info client.Info, now time.Time) ExportedStream {
 	s := ExportedStream{
-		Config: ExportedConfig{ContentType: info.ContentType, TTL: info.TTLSeconds, TTLAfterClose: info.TTLAfterCloseSeconds,
-			RetentionBytes: info.RetentionBytes, RetentionAge: info.RetentionAgeSeconds, Compact: info.Compact,
-			Labels: info.Labels},
+		Config:    ExportedConfig{ContentType: info.ContentType, TTL: info.TTLSeconds, Settings: settingsOf(info), Labels: info.Labels},
 		CreatedAt: info.CreatedAt,
 	}
 	if !utf8.ValidString(info.ContentType) {
@@ -158,7 +154,7 @@ func Describe(info client.Info, now time.Time) ExportedStream {
 		info.ExpiresAt = now.Add(Seconds(*info.TTLSeconds)).UTC().Format(time.RFC3339Nano)
 	}
 	if info.ExpiresAt != "" {
-		s.Config.ExpiresAt = &info.ExpiresAt
+		s.Config.Expiry = &info.ExpiresAt
 	}
 	if info.LastWriteAt != "" {
 		s.UpdatedAt = &info.LastWriteAt

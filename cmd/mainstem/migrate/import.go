@@ -20,26 +20,22 @@ import (
 
 // CreateOptions also returns the time at which the exported stream expires, or the zero time.
 func (s *ExportedStream) CreateOptions(now time.Time) (o client.CreateOptions, expires time.Time, err error) {
-	o.ContentType, o.Compact = s.Config.contentType(), s.Config.Compact
-	o.RetentionBytes, o.RetentionAge = int64(s.Config.RetentionBytes), Seconds(s.Config.RetentionAge)
-	o.TTLAfterClose, o.Labels = Seconds(s.Config.TTLAfterClose), s.Config.Labels
-	if err := checkLabels(o.Labels); err != nil {
+	if err := checkLabels(s.Config.Labels); err != nil {
 		return o, expires, fmt.Errorf("labels: %w", err)
 	}
-	if s.Config.ExpiresAt != nil {
-		if expires, err = time.Parse(time.RFC3339, *s.Config.ExpiresAt); err != nil {
+	settings := s.Config.Settings
+	settings.TTLSeconds = s.Config.TTL
+	if s.Config.Expiry != nil { // With a TTL, it only decides whether the import skips the stream.
+		settings.ExpiresAt = *s.Config.Expiry
+		if expires, err = time.Parse(time.RFC3339, settings.ExpiresAt); err != nil {
 			return o, expires, fmt.Errorf("expires_at: %w", err)
 		}
 	}
-	switch {
-	case s.Config.TTL == nil:
-		o.ExpiresAt = expires
-	case *s.Config.TTL == 0:
+	if s.Config.TTL != nil && *s.Config.TTL == 0 {
 		expires = now
-	default: // The new stream gets only the TTL. expires still decides whether the import skips it.
-		o.TTL = Seconds(*s.Config.TTL)
 	}
-	return o, expires, nil
+	o, err = CopyOptions(s.Config.contentType(), s.Config.Labels, settings)
+	return o, expires, err
 }
 
 func checkLabels(labels client.Labels) (err error) {
@@ -244,6 +240,8 @@ func (r *streamReader) readFields() (atMessages bool, err error) {
 			err = r.d.Decode(&r.end.Reason)
 		case "close_cause":
 			err = r.d.Decode(&r.end.Cause)
+		case "close_will":
+			err = r.d.Decode(&r.end.Will)
 		case "close_labels":
 			err = r.decode(&r.end.Labels)
 		default:

@@ -25,6 +25,7 @@ const (
 	lostNumbers Loss = "was trimmed, so the numbers of its messages change; those of the copy begin at 0"
 	lostSource  Loss = "is a fork; its copy has all data, but no forked_from"
 	lostReason  Loss = "was closed because its writer had failed, but the target stores no reason for a close, so the copy looks complete"
+	lostWill    Loss = "ends with a will, but its copy lacks this mark, so readers of the copy get an error after the will"
 	lostPolicy  Loss = "has another lifetime or retention than its copy, and the target has refused the change; " +
 		"use `mainstem stream update`"
 )
