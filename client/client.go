@@ -87,6 +87,9 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := checkUnit("RetryTimeout", cfg.RetryTimeout); err != nil {
+		return nil, err
+	}
 	c := &Client{
 		http: cfg.HTTPClient, base: strings.TrimSuffix(cfg.URL, "/") + "/",
 		authorization: cfg.Authorization, retryTimeout: cmp.Or(cfg.RetryTimeout, defaultRetryTimeout),

@@ -170,6 +170,9 @@ func newConsumer[T any](
 	case options.Concurrency < 0 || options.StreamsPerCall < 0 || options.Timeout < 0:
 		return nil, errors.New("the option Concurrency, StreamsPerCall or Timeout is negative; use 0 for the default")
 	}
+	if err := errors.Join(checkUnit("Lease", options.Lease), checkUnit("Timeout", options.Timeout)); err != nil {
+		return nil, err
+	}
 	handle := func(ctx context.Context, texts [][]byte, infos []MessageInfo) (err error) {
 		defer func() {
 			if cause := recover(); cause != nil {

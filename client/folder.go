@@ -129,6 +129,14 @@ type DeletedStream struct {
 // It can be repeated after an error. Only Mainstem supports it.
 func (c *Client) DeleteFolder(ctx context.Context, folder string, o DeleteFolderOptions) iter.Seq2[FolderDeletion, error] {
 	return func(yield func(FolderDeletion, error) bool) {
+		if o.Block < 0 {
+			yield(FolderDeletion{}, fmt.Errorf("the option Block is negative; use 0 to block nothing: %w", ErrInvalid))
+			return
+		}
+		if err := checkUnit("Block", o.Block); err != nil {
+			yield(FolderDeletion{}, err)
+			return
+		}
 		query := url.Values{"prefix": {folder}}
 		if o.Erase {
 			query.Set("erase", "true")

@@ -33,12 +33,13 @@ func (c *Client) Update(ctx context.Context, name string, options UpdateOptions)
 	for header, d := range map[string]*time.Duration{
 		"Stream-TTL": options.TTL, "Stream-TTL-After-Close": options.TTLAfterClose, "Stream-Retention-Age": options.RetentionAge,
 	} {
-		if d != nil && *d%time.Second != 0 { // Rounding can result in 0, which deletes the stream.
-			return Info{}, errors.New(d.String() + " is not a whole number of seconds")
+		if d == nil {
+			continue
 		}
-		if d != nil {
-			set(header, seconds(*d), *d == 0)
+		if err := checkSeconds(header, *d); err != nil {
+			return Info{}, err
 		}
+		set(header, seconds(*d), *d == 0)
 	}
 	if at := options.ExpiresAt; at != nil {
 		set("Stream-Expires-At", at.Format(time.RFC3339Nano), at.IsZero())

@@ -138,6 +138,11 @@ func (c *Client) put(ctx context.Context, name string, options CreateOptions, mo
 }
 
 func (c *Client) createHeader(o CreateOptions) (http.Header, error) {
+	err := errors.Join(checkSeconds("TTL", o.TTL), checkSeconds("TTLAfterClose", o.TTLAfterClose),
+		checkSeconds("RetentionAge", o.RetentionAge))
+	if err != nil {
+		return nil, err
+	}
 	h := http.Header{}
 	setUnlessEmpty(h, "Content-Type", o.ContentType)
 	setUnlessEmpty(h, "Stream-Compact", o.Compact)
@@ -191,8 +196,6 @@ func setUnlessEmpty(h http.Header, name, value string) {
 	}
 }
 
-func seconds(d time.Duration) string { return strconv.FormatInt(int64(d/time.Second), 10) }
-
 // Producer identifies an append, so that the server stores it only once. Seq begins at 0 and grows
 // by 1 with each append. A higher Epoch fences producers with the same ID and a lower Epoch.
 type Producer struct {
@@ -239,6 +242,9 @@ func (c *Client) Append(ctx context.Context, name string, data []byte, options A
 
 // AppendWithInfo is like Append. The result has Name, Next, NextIndex, Closed and Duplicate.
 func (c *Client) AppendWithInfo(ctx context.Context, name string, data []byte, options AppendOptions) (Info, error) {
+	if err := checkSeconds("TTL", options.TTL); err != nil {
+		return Info{}, err
+	}
 	options.Create = options.Create && len(data) > 0 && (options.Producer == nil || options.Producer.Seq == 0)
 	info, err := c.append(ctx, name, data, options)
 	if !options.Create || responseIn(err).Status != http.StatusNotFound {

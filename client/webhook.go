@@ -66,6 +66,9 @@ func Webhook[T any](
 	if options.TimeLimit < 0 {
 		return nil, errors.New("TimeLimit is negative; use 0 for the default")
 	}
+	if err := checkUnit("TimeLimit", options.TimeLimit); err != nil {
+		return nil, err
+	}
 	limit := min(cmp.Or(options.TimeLimit, defaultWebhookTimeLimit), webhookTimeLimitMax)
 	return &webhook{consumer: k, timeLimit: limit, keysMu: tasks.NewMutex()}, nil
 }

@@ -110,8 +110,8 @@ func (s *sender) setLease(options WriterOptions) error {
 	if lease < 0 {
 		return nil
 	}
-	if lease%time.Second != 0 {
-		return fmt.Errorf("WriterOptions.Lease is %s; use a whole number of seconds", lease)
+	if err := checkSeconds("WriterOptions.Lease", lease); err != nil {
+		return err
 	}
 	s.lease = http.Header{"Stream-Lease": {seconds(lease)}}
 	if s.will != nil {

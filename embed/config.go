@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"reflect"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -55,5 +57,22 @@ func (c Config) Validate() error {
 	if err := cluster.CheckMaxLevel(c.MaxFeatureLevel); c.MaxFeatureLevel != 0 && err != nil {
 		return fmt.Errorf("embed: MaxFeatureLevel: %w", err)
 	}
+	if err := checkUnits(c.HTTP); err != nil {
+		return err
+	}
 	return c.HTTP.Validate()
+}
+
+// checkUnits refuses a field such as LongPollTimeout: 30. It compiles, but means 30 nanoseconds.
+func checkUnits(c httpapi.Config) error {
+	for field, value := range reflect.ValueOf(c).Fields() {
+		if field.Type != reflect.TypeFor[time.Duration]() {
+			continue
+		}
+		if d := time.Duration(value.Int()); d > 0 && d < time.Millisecond {
+			return fmt.Errorf("embed: HTTP.%s is %v, because a time.Duration counts nanoseconds; add a unit, as in %d * time.Second",
+				field.Name, d, int64(d))
+		}
+	}
+	return nil
 }

@@ -96,6 +96,8 @@ func TestExitCodes(t *testing.T) {
 		"words and file":      {base, []string{"append", "a", "x", "--file=y"}, 1, "use one of them"},
 		"resume, no producer": {base, []string{"append", "a", "--file=y", "--resume=z"}, 1, "--resume needs"},
 		"bad size":            {base, []string{"append", "a", "x", "--batch-size=0"}, 1, "--batch-size"},
+		"past time":           {base, []string{"create", "b", "--expires-at=2020-01-31T12:00:00Z"}, 1, "has passed"},
+		"TTL below a second":  {base, []string{"create", "b", "--ttl=500ms"}, 1, "whole number of seconds"},
 		"bad time":            {base, []string{"create", "b", "--expires-at=soon"}, 1, "--expires-at"},
 	} {
 		out, notes, code := ofStreams(t, c.base, "", c.args...)

@@ -28,6 +28,13 @@ func TestAnEmbeddedNodeNeedsOnePlaceForItsData(t *testing.T) {
 	}
 }
 
+func TestAnEmbeddedNodeRefusesADurationWithoutAUnit(t *testing.T) {
+	_, err := embed.Open(embed.Config{InMemory: true, HTTP: httpapi.Config{LongPollTimeout: 30}})
+	if err == nil || !strings.Contains(err.Error(), "HTTP.LongPollTimeout is 30ns") {
+		t.Errorf("got %v, want the field and its value", err)
+	}
+}
+
 func TestAnEmbeddedNodeRefusesForeignPages(t *testing.T) {
 	n := open(t, embed.Config{InMemory: true, AllowedHosts: []string{"*.App.example"},
 		HTTP: httpapi.Config{PublicURL: "https://public.example"}})

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -60,6 +61,9 @@ func (c *streamCreate) run(ctx context.Context, name string, words []string) (er
 		var ok bool
 		if c.options.ExpiresAt, ok = stream.ParseTime(c.expiresAt); !ok {
 			return fmt.Errorf("--expires-at: %q is not a time; use %s", c.expiresAt, stream.TimeExamples)
+		}
+		if !c.options.ExpiresAt.After(time.Now()) {
+			return fmt.Errorf("--expires-at: %s has passed, so the stream would be deleted at once; use a later time", c.expiresAt)
 		}
 	}
 	if c.retainSize != "" {
