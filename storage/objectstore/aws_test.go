@@ -160,10 +160,10 @@ func TestARoleIsRenewedAndNeverBecomesAnonymous(t *testing.T) {
 			want      string
 		}{
 			{0, false, "the request was anonymous: no credentials were found (metadata service: "},
-			{0, true, "metadata.test <nil>"},
+			{lookupPause, true, "metadata.test <nil>"},
 			{55 * time.Minute, false, "metadata.test <nil>"},
 			{10 * time.Minute, false, "get credentials for the object store"},
-			{0, true, "metadata.test <nil>"},
+			{lookupPause, true, "metadata.test <nil>"},
 		} {
 			time.Sleep(step.after)
 			available.Store(step.available)

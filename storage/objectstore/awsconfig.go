@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -72,12 +74,7 @@ func configuredEndpoint(ctx context.Context) (e awsEndpoint, _ error) {
 	if err != nil && e.url == "" {
 		return e, err
 	}
-	var profile config.SharedConfig
-	for _, source := range cfg.ConfigSources {
-		if found, ok := source.(config.SharedConfig); ok {
-			profile = found
-		}
-	}
+	profile := profileOf(cfg)
 	if aws.ToBool(profile.IgnoreConfiguredEndpoints) {
 		return awsEndpoint{}, nil
 	}
@@ -90,4 +87,37 @@ func configuredEndpoint(ctx context.Context) (e awsEndpoint, _ error) {
 		e.region = cmp.Or(variable("AWS_REGION"), variable("AWS_DEFAULT_REGION"), profile.Region)
 	}
 	return e, nil
+}
+
+// trustAWSBundle adds the certificates of AWS_CA_BUNDLE, or of the profile's ca_bundle, to the roots of the system.
+func trustAWSBundle(ctx context.Context, t *tls.Config) error {
+	path, source := variable("AWS_CA_BUNDLE"), "AWS_CA_BUNDLE"
+	if path == "" {
+		cfg, _ := loadAWSConfig(ctx, nil) // A faulty file is reported where the endpoint or the keys depend on it.
+		path, source = profileOf(cfg).CustomCABundle, "ca_bundle of the AWS profile"
+	}
+	if path == "" {
+		return nil
+	}
+	bundle, err := textfile.Read(path)
+	if err != nil { // Callers would take a wrapped error for a missing object.
+		return errors.New(source + ": " + err.Error())
+	}
+	if t.RootCAs == nil {
+		system, _ := x509.SystemCertPool() // nil after an error
+		t.RootCAs = cmp.Or(system, x509.NewCertPool())
+	}
+	if !t.RootCAs.AppendCertsFromPEM(bundle) {
+		return textfile.ExplainPEM(fmt.Errorf("%s: %s has no certificate", source, path), bundle)
+	}
+	return nil
+}
+
+func profileOf(cfg aws.Config) (profile config.SharedConfig) {
+	for _, source := range cfg.ConfigSources {
+		if found, ok := source.(config.SharedConfig); ok {
+			profile = found
+		}
+	}
+	return profile
 }

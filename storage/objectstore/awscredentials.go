@@ -5,12 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
 	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -21,6 +24,12 @@ const (
 	lookupTimeout = 45 * time.Second
 	// lookupInterval is the time after which credentials without an expiry, or none, are looked up again.
 	lookupInterval = time.Minute
+	// lookupPause is the shortest time between two searches. Requests share the result of the last one meanwhile, even
+	// an error, because a whole account shares the rate limit of the token service.
+	lookupPause = 2 * time.Second
+	// rotationWait is how long requests wait for a search if their keys have no expiry. Such keys may have been
+	// replaced in a file, which takes less time to read.
+	rotationWait = 250 * time.Millisecond
 )
 
 // errNoRole is wrapped if no source of credentials is configured, and the machine has no role.
@@ -28,16 +37,20 @@ var errNoRole = errors.New("no credentials were found")
 
 // awsChain gives minio-go the credentials that the AWS SDK finds. The error of a configured source is final. Only if
 // nothing is configured and the machine has no role, requests are anonymous, as public buckets and local stores permit.
+// A search runs in the background, so requests do not wait for it while their keys are valid.
 type awsChain struct {
-	client    aws.HTTPClient         // nil selects that of the SDK
-	dryRun    bool                   // It sends no request and runs no program; see CheckCredentials.
-	anonymous atomic.Pointer[string] // the reason, while requests are anonymous
-	token     atomic.Pointer[string] // the current session token, which no error may repeat
-	rejected  atomic.Bool            // the store has rejected an anonymous request since the last search
+	client    aws.HTTPClient           // nil selects that of the SDK
+	dryRun    bool                     // It sends no request and runs no program; see CheckCredentials.
+	anonymous atomic.Pointer[string]   // the reason, while requests are anonymous
+	tokens    atomic.Pointer[[]string] // the current and the previous session token, which no error may repeat
 
-	// The lock of credentials.Credentials guards the following fields.
-	current credentials.Value
-	renewAt time.Time
+	mu         sync.Mutex // guards the following fields
+	current    credentials.Value
+	isUsable   bool          // false before the first result, and after the store has rejected current
+	err        error         // of the last search
+	search     chan struct{} // closed when the running search ends; nil if none runs
+	searchedAt time.Time     // start of the running search, or else the end of the last one
+	renewAt    time.Time
 }
 
 // CheckCredentials loads the credentials of a bucket as far as that needs neither a request nor another program.
@@ -54,34 +67,90 @@ func CheckCredentials(location string) (warning string, err error) {
 	return "", err
 }
 
-func (c *awsChain) IsExpired() bool { return c.rejected.Load() || !time.Now().Before(c.renewAt) }
+// IsExpired turns off the cache of minio-go, which would make requests wait for each search.
+func (c *awsChain) IsExpired() bool { return true }
 
-func (c *awsChain) Retrieve() (credentials.Value, error) { return c.RetrieveWithCredContext(nil) }
+func (c *awsChain) Retrieve() (credentials.Value, error) { return c.keys(context.Background()) }
 
-// RetrieveWithCredContext ignores the context of the request, because other requests wait for the result, too.
 func (c *awsChain) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
+	return c.Retrieve()
+}
+
+// keys returns the credentials for a request. It starts a search if one is due.
+func (c *awsChain) keys(ctx context.Context) (credentials.Value, error) {
+	if search, patience := c.searchToAwait(); search != nil {
+		select {
+		case <-search:
+		case <-patience:
+		case <-ctx.Done():
+			return credentials.Value{}, ctx.Err()
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.err != nil && !c.isValid() {
+		return credentials.Value{}, c.err
+	}
+	return c.current, nil
+}
+
+// searchToAwait returns the search for which a request must wait, or nil. patience is nil if it must wait to the end.
+func (c *awsChain) searchToAwait() (search <-chan struct{}, patience <-chan time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	isDue := !c.isValid() || !time.Now().Before(c.renewAt)
+	if c.search == nil && isDue && time.Since(c.searchedAt) >= lookupPause {
+		c.search, c.searchedAt = make(chan struct{}), time.Now()
+		go c.renew() // It ends within lookupTimeout.
+	}
+	switch {
+	case !c.isValid():
+		return c.search, nil
+	case c.search != nil && c.current.Expiration.IsZero():
+		return c.search, time.After(rotationWait - time.Since(c.searchedAt))
+	}
+	return nil, nil
+}
+
+// isValid needs the lock.
+func (c *awsChain) isValid() bool {
+	return c.isUsable && (c.current.Expiration.IsZero() || time.Now().Before(c.current.Expiration))
+}
+
+// renew does not use the context of a request, because other requests need the result, too.
+func (c *awsChain) renew() {
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
-	c.rejected.Store(false)
 	found, err := c.lookUp(ctx)
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	switch {
 	case err == nil:
-		c.current = found
-		c.token.Store(&found.SessionToken)
+		c.tokens.Store(&[]string{found.SessionToken, c.current.SessionToken})
+		c.current, c.isUsable, c.err = found, true, nil
 		c.anonymous.Store(nil)
-	case time.Now().Before(c.current.Expiration): // The renewal has failed, but the credentials are still valid.
 	case errors.Is(err, errNoRole) && c.current.AccessKeyID == "":
-		c.current = credentials.Value{SignerType: credentials.SignatureAnonymous}
+		c.current, c.isUsable, c.err = credentials.Value{SignerType: credentials.SignatureAnonymous}, true, nil
 		c.anonymous.Store(new(err.Error()))
 	default:
 		// The error does not wrap its cause, because callers would take a missing file for a missing object.
-		return credentials.Value{}, errors.New("get credentials for the object store: " + err.Error())
+		c.err = errors.New("get credentials for the object store: " + err.Error())
+		c.isUsable = c.isUsable && c.current.AccessKeyID != "" // A source is configured now, so anonymous requests end.
 	}
-	c.renewAt = time.Now().Add(lookupInterval)
+	c.searchedAt = time.Now()
+	c.renewAt = c.searchedAt.Add(lookupInterval)
 	if !c.current.Expiration.IsZero() {
-		c.renewAt = time.Now().Add(time.Until(c.current.Expiration) * 4 / 5)
+		c.renewAt = c.searchedAt.Add(time.Until(c.current.Expiration) * 4 / 5)
 	}
-	return c.current, nil
+	close(c.search)
+	c.search = nil
+}
+
+// reject makes the next request search again, after the store has refused the credentials themselves.
+func (c *awsChain) reject() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.isUsable = false
 }
 
 // lookUp loads the settings again each time, so a node picks up rotated keys.
@@ -89,7 +158,11 @@ func (c *awsChain) lookUp(ctx context.Context) (none credentials.Value, _ error)
 	if found, err := environmentKeys(); err != nil || found.AccessKeyID != "" {
 		return found, err
 	}
-	cfg, err := loadAWSConfig(ctx, c.client)
+	client := c.client
+	if client == nil { // Each configuration has its own connection pool, which nothing would close.
+		client = awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) { t.DisableKeepAlives = true })
+	}
+	cfg, err := loadAWSConfig(ctx, client)
 	if err != nil {
 		return none, err
 	}

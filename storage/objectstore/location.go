@@ -1,6 +1,7 @@
 package objectstore
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -98,6 +99,9 @@ func OpenBucket(location string, cfg Config) (Bucket, error) {
 	}
 	switch scheme {
 	case "s3", "gs":
+		if err := trustAWSBundle(context.Background(), transport.TLSClientConfig); err != nil {
+			return nil, err
+		}
 		return openS3(u, transport, new(awsChain))
 	case "azblob":
 		return openAzure(u, cfg.AzureConnection, transport)

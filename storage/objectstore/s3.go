@@ -2,6 +2,7 @@ package objectstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/hex"
@@ -20,7 +21,6 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 	"github.com/minio/minio-go/v7/pkg/signer"
-	"golang.org/x/sync/singleflight"
 
 	"mainstem/storage/objectstore/coldstorage"
 )
@@ -34,8 +34,6 @@ type s3Service struct {
 	bucket string
 	upload minio.PutObjectOptions
 	chain  *awsChain
-	keys   *credentials.Credentials // caches the result of chain
-	search singleflight.Group
 }
 
 // openS3 opens s3://BUCKET/PREFIX or gs://BUCKET/PREFIX.
@@ -44,32 +42,27 @@ func openS3(u *url.URL, transport http.RoundTripper, chain *awsChain) (Bucket, e
 	if err != nil {
 		return nil, err
 	}
-	keys := credentials.New(chain)
 	transport = watchedTransport{transport}
 	if o.endpoint.Path != "" {
-		transport = pathTransport{transport, o.endpoint.Path, keys}
+		transport = pathTransport{transport, o.endpoint.Path, chain}
 	}
 	client, err := minio.NewCore(o.endpoint.Host, &minio.Options{
 		Secure: o.endpoint.Scheme == "https", Region: o.region, BucketLookup: o.addressing,
-		Creds: keys, Transport: transport,
+		Creds: credentials.New(chain), Transport: transport,
 	})
 	if err != nil {
 		return nil, err
 	}
 	upload := minio.PutObjectOptions{ContentType: "application/octet-stream", ServerSideEncryption: o.encryption,
 		DisableContentSha256: o.endpoint.Path != ""} // pathTransport cannot sign the chunks of a body again.
-	return newRemote(&s3Service{client: *client, bucket: u.Host, upload: upload, chain: chain, keys: keys}, u), nil
+	return newRemote(&s3Service{client: *client, bucket: u.Host, upload: upload, chain: chain}, u), nil
 }
 
 // awaitKeys waits until the credentials are valid, or until ctx ends. During a search for credentials, requests in
 // minio-go wait for a mutex and ignore their context, so a silent source would delay the stop of a node.
 func (s *s3Service) awaitKeys(ctx context.Context) error {
-	select {
-	case r := <-s.search.DoChan("", func() (any, error) { return s.keys.GetWithContext(nil) }):
-		return s.explain(r.Err)
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	_, err := s.chain.keys(ctx)
+	return err
 }
 
 func (s *s3Service) put(ctx context.Context, key string, content, md5 []byte) (checked bool, err error) {
@@ -168,8 +161,10 @@ func (s *s3Service) explain(err error) error {
 	default:
 		text = "the object store returned " + res.Code + ": " + text
 	}
-	if token := s.chain.token.Load(); token != nil && *token != "" {
-		text = strings.ReplaceAll(text, *token, "xxxxx")
+	for _, token := range *cmp.Or(s.chain.tokens.Load(), new([]string)) {
+		if token != "" {
+			text = strings.ReplaceAll(text, token, "xxxxx")
+		}
 	}
 	if res.StatusCode/100 == 3 {
 		text += "; redirects are not followed, so check the endpoint and the region"
@@ -177,8 +172,11 @@ func (s *s3Service) explain(err error) error {
 	err = redactedError{text, err}
 	denied := slices.Contains([]int{http.StatusUnauthorized, http.StatusForbidden}, res.StatusCode)
 	if reason := s.chain.anonymous.Load(); reason != nil && denied {
-		s.chain.rejected.Store(true)
+		s.chain.reject()
 		return fmt.Errorf("%w; the request was anonymous: %s", err, *reason)
+	}
+	if slices.Contains([]string{"InvalidAccessKeyId", "ExpiredToken", "InvalidToken"}, res.Code) {
+		s.chain.reject()
 	}
 	return err
 }
@@ -189,16 +187,16 @@ var signedRegion = regexp.MustCompile(`/([^/]*)/s3/aws4_request`)
 // pathTransport supports an endpoint with a path, which minio-go rejects. It adds the path to each
 // request. The signature covers the path, so it signs the request again.
 type pathTransport struct {
-	next http.RoundTripper
-	path string
-	keys *credentials.Credentials
+	next  http.RoundTripper
+	path  string
+	chain *awsChain
 }
 
 func (t pathTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	r.URL.Path, r.URL.RawPath = t.path+r.URL.Path, s3utils.EncodePath(t.path)+r.URL.EscapedPath()
 	if region := signedRegion.FindStringSubmatch(r.Header.Get("Authorization")); region != nil {
-		keys, err := t.keys.GetWithContext(&credentials.CredContext{Context: r.Context()})
+		keys, err := t.chain.keys(r.Context())
 		if err != nil {
 			return nil, err
 		}
