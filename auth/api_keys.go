@@ -105,6 +105,12 @@ func OpenAPIKeys(cfg APIKeysConfig) (*APIKeys, error) {
 	return k, err
 }
 
+// errBlankFile rejects a changed key file. A file is empty for a moment while a program rewrites it in place, and
+// workers stop for good after one 401.
+var errBlankFile = errors.New(`the file is empty; to revoke all keys, leave a comment such as "# no keys" in it`)
+
+func isBlank(content []byte) bool { return len(bytes.TrimSpace(content)) == 0 }
+
 // keyInText matches an API key, or a long part of its beginning.
 var keyInText = regexp.MustCompile(apiKeyPrefix + `[A-Z2-7]{16,}`)
 
@@ -121,6 +127,9 @@ func withoutKeys(err error) error {
 
 // load replaces all keys by those in the content of a file. If an entry is invalid, no key changes.
 func (k *APIKeys) load(content []byte) error {
+	if isBlank(content) && k.revision.Load() > 0 {
+		return fmt.Errorf("%s: %w", k.cfg.Path, errBlankFile)
+	}
 	file, err := k.decode(content)
 	if err != nil {
 		return err

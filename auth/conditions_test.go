@@ -53,7 +53,8 @@ func TestConditionsOfTheFileOfAPIKeys(t *testing.T) {
 		wantMessage(t, conditionstest.Cycle(t, conditions.KeyFileRejected, current, typo, repair), "keys.toml:4: field")
 		remove := func() { _ = os.Remove(path) }
 		wantMessage(t, conditionstest.Cycle(t, conditions.KeyFileRejected, current, remove, repair), "no such file")
-		wantMessage(t, conditionstest.Cycle(t, conditions.KeysMissing, current, rewrite(t, path, ""), repair), "last API key")
+		wantMessage(t, conditionstest.Cycle(t, conditions.KeyFileRejected, current, rewrite(t, path, ""), repair), `"# no keys"`)
+		wantMessage(t, conditionstest.Cycle(t, conditions.KeysMissing, current, rewrite(t, path, "# no keys"), repair), "last API key")
 
 		send := func(token string) func() { return func() { admits(t.Context(), a, token) } }
 		wantMessage(t, conditionstest.Cycle(t, conditions.CredentialsUnknown, current, send("ms_other"), send(key)), "requests with API keys: 1")

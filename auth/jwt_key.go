@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -120,9 +121,11 @@ func parseCertificateSet(content []byte) (keys []jwtKey, err error) {
 	return keys, nil
 }
 
+var commentLine = regexp.MustCompile(`(?m)^[ \t]*#.*$`)
+
 // parsePEM accepts public keys, certificates, and blocks of type SECRET with a shared secret.
 func parsePEM(content []byte) (keys []jwtKey, err error) {
-	if len(bytes.TrimSpace(content)) == 0 {
+	if isBlank(commentLine.ReplaceAll(content, nil)) {
 		return nil, fmt.Errorf("the file has no PEM block, and therefore %w", errNoKeys)
 	}
 	for rest := content; ; {

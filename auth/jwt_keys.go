@@ -49,6 +49,9 @@ func openJWTKeys(cfg JWTsConfig) (*jwtKeys, error) {
 		Apply: func(content [][]byte) error {
 			keys, empty := []jwtKey{}, []string{}
 			for i, parse := range parsers {
+				if isBlank(content[i]) && files[i].Path == cfg.KeyPath && s.fromFile.Load() != nil { // An empty JWKS is no JSON.
+					return fmt.Errorf("%s: %w", files[i].Path, errBlankFile)
+				}
 				more, err := parse(content[i])
 				if errors.Is(err, errNoKeys) && s.fromFile.Load() != nil { // At the start, it is a mistake.
 					cfg.Log.Warn("changed file has no JWT keys; its previous keys are withdrawn", "file", files[i].Path)

@@ -3,6 +3,7 @@ package auth
 import (
 	"bytes"
 	"context"
+	"encoding/pem"
 	"log/slog"
 	"os"
 	"strings"
@@ -74,6 +75,38 @@ func TestChangedKeyFilesAreReloaded(t *testing.T) {
 		stop()
 		if err := <-done; err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+// A file is empty while a program rewrites it, so only a comment revokes its last key.
+func TestAnEmptiedKeyFileRevokesNothing(t *testing.T) {
+	key, entry, err := NewAPIKey("app", []string{"read"}, []string{"**"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	secret := pem.EncodeToMemory(&pem.Block{Type: "SECRET", Bytes: bytes.Repeat([]byte("s"), 32)})
+	keyFile, pemFile := write(t, "keys.toml", entry), write(t, "jwt.pem", string(secret))
+	synctest.Test(t, func(t *testing.T) {
+		keys, err := OpenAPIKeys(APIKeysConfig{Path: keyFile})
+		if err != nil {
+			t.Fatal(err)
+		}
+		tokens, err := OpenJWTs(JWTsConfig{KeyPath: pemFile, Algorithms: []string{"HS256"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		a := &Authenticator{APIKeys: keys, JWTs: tokens}
+		watched(t, a)
+		for _, content := range []string{"", " \n", "\uFEFF", "# no keys\n"} {
+			rewrite(t, keyFile, content)()
+			rewrite(t, pemFile, content)()
+			time.Sleep(3 * time.Second)
+			_, rejection := a.Authenticate(requestWith("Bearer " + key))
+			hasKey, hasJWTKey := rejection == nil, len(*tokens.keys.fromFile.Load()) > 0
+			if want := content != "# no keys\n"; hasKey != want || hasJWTKey != want {
+				t.Fatalf("%q: the API key is valid: %v, the JWT key: %v; want %v", content, hasKey, hasJWTKey, want)
+			}
 		}
 	})
 }

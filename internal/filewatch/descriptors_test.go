@@ -25,7 +25,7 @@ func TestALackOfDescriptorsIsNoProblemOfTheFiles(t *testing.T) {
 	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Max: limit.Max}); err != nil {
 		t.Fatal(err)
 	}
-	w.check(new(rejection))
+	w.check(t.Context(), new(rejection))
 	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		t.Fatal(err)
 	}

@@ -20,6 +20,9 @@ import (
 const (
 	defaultInterval = time.Second
 	defaultBytesMax = 1 << 20
+	// Changed files are read again after settleTime, up to settleReadsMax times.
+	settleTime     = 50 * time.Millisecond
+	settleReadsMax = 5
 )
 
 // File is one of the files that belong together, for example a certificate and its key.
@@ -86,7 +89,7 @@ func (w *Watcher) Run(ctx context.Context) {
 			return
 		case <-tasks.NextTick(w.cfg.Interval):
 		}
-		w.check(&last)
+		w.check(ctx, &last)
 	}
 }
 
@@ -105,9 +108,11 @@ type rejection struct {
 	digest [sha256.Size]byte
 }
 
-func (w *Watcher) check(last *rejection) {
-	content, digest, err := w.read()
+func (w *Watcher) check(ctx context.Context, last *rejection) {
+	content, digest, err := w.readSettled(ctx, last.digest)
 	switch {
+	case ctx.Err() != nil:
+		return
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
 		return // This says nothing about the files.
 	case err != nil:
@@ -133,6 +138,25 @@ func (w *Watcher) check(last *rejection) {
 		w.cfg.Rejected(err)
 	}
 	*last = rejection{err.Error(), digest}
+}
+
+// readSettled reads changed files until two reads agree, because the first half of a file that is being rewritten
+// can be valid. It gives up on files that keep changing, so that their changes still take effect.
+func (w *Watcher) readSettled(ctx context.Context, previous [sha256.Size]byte) (content [][]byte, digest [sha256.Size]byte, err error) {
+	content, digest, err = w.read()
+	for range settleReadsMax {
+		if err != nil || digest == w.applied || digest == previous {
+			break
+		}
+		select {
+		case <-ctx.Done():
+			return nil, digest, ctx.Err()
+		case <-time.After(settleTime):
+		}
+		previous = digest
+		content, digest, err = w.read()
+	}
+	return content, digest, err
 }
 
 // read returns the content of all files and a digest of it. The digest detects changes without a second

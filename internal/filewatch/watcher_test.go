@@ -69,6 +69,7 @@ func (w *recorder) run(t *testing.T, do func(tick func())) {
 		ctx, stop := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() { defer close(done); watcher.Run(ctx) }()
+		time.Sleep(time.Second / 2) // Each tick ends between two checks.
 		do(func() { time.Sleep(time.Second); synctest.Wait() })
 		stop()
 		<-done
@@ -102,6 +103,19 @@ func TestAChangeOfAnyFileIsApplied(t *testing.T) {
 	})
 	if want := []string{"one|two", "one|three", "onet|hree"}; !slices.Equal(w.attempts, want) || w.applied != 2 {
 		t.Fatalf("Apply got %q, %d changes; want %q and 2", w.attempts, w.applied, want)
+	}
+}
+
+func TestAHalfWrittenFileIsNotApplied(t *testing.T) {
+	w := newRecorder(t, "one two")
+	w.run(t, func(tick func()) {
+		w.write(t, 0, "one")
+		time.Sleep(time.Second/2 + time.Millisecond) // The watcher has just read the file.
+		w.write(t, 0, "one two three")
+		tick()
+	})
+	if want := []string{"one two", "one two three"}; !slices.Equal(w.attempts, want) {
+		t.Fatalf("Apply got %q, want %q", w.attempts, want)
 	}
 }
 
