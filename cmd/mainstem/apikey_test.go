@@ -66,6 +66,8 @@ func TestUnusableKeyOfAVariableIsExplained(t *testing.T) {
 		oneKey + "\n" + oneKey:   "a line break",
 		"${{ " + oneKey + " }}":  "not replaced",
 		oneKey + "-of-the-admin": "cluster.admin_token",
+
+		"use-a-random-text-in-place-of-this-one": "everyone knows it",
 	} {
 		environ := []string{keyVariable + key, "DS_CLUSTER__ADMIN_TOKEN=" + oneKey + "-of-the-admin"}
 		out, errOut, code := runWith(t, environ, "config", "check", "--data-dir", t.TempDir())

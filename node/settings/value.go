@@ -291,6 +291,9 @@ func bearerToken(field *string) value {
 // apiKeyBytesMin is the length of the shortest auth.api_key.
 const apiKeyBytesMin = 32
 
+// publishedKey is the placeholder of a former install guide.
+const publishedKey = "use-a-random-text-in-place-of-this-one"
+
 // apiKey accepts a key that clients can send in a header. Its errors do not contain the key.
 func apiKey(field *string) value {
 	return value{kind: "key", set: func(s string) error {
@@ -298,6 +301,8 @@ func apiKey(field *string) value {
 		switch {
 		case strings.HasPrefix(s, "${") || strings.HasPrefix(s, "$("):
 			problem = "is a variable or a command that was not replaced"
+		case s == publishedKey:
+			problem = "is printed in the manual of version 0.8.0, so everyone knows it"
 		case len(s) < apiKeyBytesMin:
 			problem = fmt.Sprintf("needs at least %d characters", apiKeyBytesMin)
 		case strings.ContainsAny(s[:1], `"'`) && s[len(s)-1] == s[0]:
