@@ -29,23 +29,39 @@ func ParseHost(text string) (string, error) {
 	return name, nil
 }
 
-// Check prevents DNS rebinding, in which a website points its own name to the address of this server. It accepts
-// addresses, names without a dot and privateDomains. With TLS, the browser checks the name.
+// Check prevents DNS rebinding, in which a website points its own name to the address of this server. With TLS, the
+// browser checks the name.
 func (h Hosts) Check(r *http.Request) *Rejection {
-	name, _, _ := strings.Cut(r.Host, ":") // The rest of an IPv6 address has no dot.
-	name = NormalizeHost(name)
-	if r.TLS != nil || !strings.Contains(name, ".") {
-		return nil
-	}
-	if _, err := netip.ParseAddr(name); err == nil {
-		return nil
-	}
-	if h.contains(name) || privateDomains.contains(name) {
+	if r.TLS != nil || h.Accepts(r.Host) {
 		return nil
 	}
 	return &Rejection{Status: http.StatusForbidden, Reason: "UNKNOWN_HOST", Detail: fmt.Sprintf(
 		"the host name %.253q is unknown; a server without authentication rejects unknown names to prevent DNS "+
-			"rebinding; add the name to http.allowed_hosts (--allowed-hosts), or to embed.Config.AllowedHosts", name)}
+			"rebinding; to publish it through a proxy or a tunnel, give it an API key (DS_AUTH__API_KEY); to open it to everyone, "+
+			"set auth.allow_anonymous and add the name to http.allowed_hosts (--allowed-hosts); "+
+			"an embedded node has HTTP.Authenticator and AllowedHosts instead", hostName(r.Host))}
+}
+
+// Accepts reports whether a host, which can have a port, is listed or cannot belong to a website: an address, a name
+// without a dot, or one of privateDomains.
+func (h Hosts) Accepts(host string) bool {
+	name := hostName(host)
+	if !strings.Contains(name, ".") {
+		return true
+	}
+	_, err := netip.ParseAddr(name)
+	return err == nil || h.contains(name) || privateDomains.contains(name)
+}
+
+func hostName(host string) string {
+	name, _, _ := strings.Cut(host, ":") // The rest of an IPv6 address has no dot.
+	return NormalizeHost(name)
+}
+
+// NotLocal returns the rejection of a request that a proxy has forwarded for another machine.
+func NotLocal(remedy string) *Rejection {
+	return &Rejection{Status: http.StatusForbidden, Reason: "NOT_LOCAL", Detail: "a proxy has forwarded this request " +
+		"for another machine, but the node has no credential and serves only its own machine; " + remedy}
 }
 
 func (h Hosts) contains(name string) bool {

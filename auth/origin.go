@@ -34,5 +34,5 @@ func (a *Authenticator) checkCookieWrite(r *http.Request) *Rejection {
 func ForeignOrigin(problem string) *Rejection {
 	return &Rejection{Status: http.StatusForbidden, Reason: "FOREIGN_ORIGIN", Detail: problem +
 		"; nothing was read or written; to permit the origin, add it to http.cors_origins, " +
-		"or set server.public_url if it belongs to this server"}
+		"or set server.public_url if it belongs to this server; serve a page from localhost instead of opening its file"}
 }

@@ -23,7 +23,8 @@ type Config struct {
 	InMemory bool
 	// AllowedHosts are the public host names with which a proxy on this machine passes requests on: NAME, *.DOMAIN or *.
 	// Without HTTP.Authenticator, the node refuses other public names at a loopback address, because a website can point
-	// its own name there. The host of HTTP.PublicURL needs no entry.
+	// its own name there. The host of HTTP.PublicURL needs no entry. With none of these three fields, the node also
+	// refuses requests that a proxy on this machine forwards for another machine.
 	AllowedHosts []string
 	// HTTP configures the handler: the path below which it serves streams, limits, timeouts and access control.
 	HTTP httpapi.Config

@@ -15,7 +15,8 @@
 // # Web pages
 //
 // Without HTTP.Authenticator, only pages of the node's own origin and of localhost can use it. List other pages in
-// HTTP.CORSOrigins, and the names of a proxy on the same machine in AllowedHosts.
+// HTTP.CORSOrigins, and the names of a proxy on the same machine in AllowedHosts. Such a proxy then opens the streams to
+// everyone who can reach it, unless your program checks access.
 //
 // # Differences from the command mainstem
 //

@@ -9,6 +9,7 @@ import (
 	"mainstem/cluster"
 	"mainstem/httpapi/adminapi"
 	"mainstem/httpapi/body"
+	"mainstem/httpapi/forwarded"
 	"mainstem/httpapi/problem"
 	"mainstem/node"
 )
@@ -21,7 +22,7 @@ func newHandler(n *node.Node, cfg Config) (http.Handler, error) {
 	}
 	streams := body.LimitTime(n.Streams, 0)
 	if cfg.HTTP.Authenticator == nil {
-		streams = checkHost(cfg, streams)
+		streams = checkAnonymous(cfg, streams)
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if adminapi.IsProbe(r.URL.Path) {
@@ -32,10 +33,10 @@ func newHandler(n *node.Node, cfg Config) (http.Handler, error) {
 	}), nil
 }
 
-// checkHost prevents DNS rebinding to a loopback address. On other addresses, the host names are those of the
-// program, which the node does not know. A request with Sec-Fetch-Site needs no check: browsers send this header
-// only to localhost, and to a name that they have verified with TLS.
-func checkHost(cfg Config, next http.Handler) http.Handler {
+// checkAnonymous keeps a node at a loopback address local, unless its Config has public names, and prevents DNS rebinding.
+// On other addresses, the host names are those of the program, which the node does not know. Sec-Fetch-Site rules out
+// rebinding: browsers send this header only to localhost, and to a name that they have verified with TLS.
+func checkAnonymous(cfg Config, next http.Handler) http.Handler {
 	var hosts auth.Hosts
 	for _, name := range cfg.AllowedHosts {
 		hosts = append(hosts, auth.NormalizeHost(name))
@@ -43,13 +44,20 @@ func checkHost(cfg Config, next http.Handler) http.Handler {
 	if public, err := url.Parse(cfg.HTTP.PublicURL); err == nil {
 		hosts = append(hosts, auth.NormalizeHost(public.Hostname()))
 	}
+	isLocal := len(cfg.AllowedHosts) == 0 && cfg.HTTP.PublicURL == ""
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
-		if local != nil && local.IP.IsLoopback() && r.Header["Sec-Fetch-Site"] == nil {
-			if rejection := hosts.Check(r); rejection != nil {
-				problem.Write(w, r, rejection)
-				return
-			}
+		var rejection *auth.Rejection
+		switch local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr); {
+		case local == nil || !local.IP.IsLoopback():
+		case isLocal && forwarded.IsForOtherMachine(r.Header, hosts):
+			rejection = auth.NotLocal("require an API key with embed.Config.HTTP.Authenticator; " +
+				"if the program or the proxy checks access itself, list the public host name in embed.Config.AllowedHosts instead")
+		case r.Header["Sec-Fetch-Site"] == nil:
+			rejection = hosts.Check(r)
+		}
+		if rejection != nil {
+			problem.Write(w, r, rejection)
+			return
 		}
 		next.ServeHTTP(w, r)
 	})

@@ -22,7 +22,9 @@ func runDev(ctx context.Context, cfg settings.Loaded, in cli.Invocation) error {
 	case cfg.Storage.Temporary:
 		data = "in a temporary directory, deleted at exit"
 	}
+	origins := &refusedOrigins{out: out, permitted: cfg.HTTP.CORSOrigins}
 	return server.Run(ctx, server.Config{Settings: cfg, Version: buildVersion(), LogTo: in.Stderr, Reloads: in.Reloads,
+		RefusedOrigin: origins.print,
 		Ready: func(addr net.Addr, adminToken string) {
 			fmt.Fprint(out, greeting(cfg.TLS.Scheme()+"://"+dialable(addr), cfg.Config, data, adminToken))
 		}})

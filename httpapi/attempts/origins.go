@@ -75,6 +75,9 @@ func (o *Observer) refusedOrigin(r *http.Request, p *auth.Principal, why reason)
 	case r.Method != http.MethodOptions && o.Clients != nil && o.Clients.ForwardAuth == nil:
 		return // The request would also fail from a trusted origin.
 	}
+	if origin == "null" && why.fix == addOrigin { // No list can contain it.
+		f.Fix = "if the page is yours, serve it over HTTP instead of opening its file, and not in a sandboxed frame"
+	}
 	f.Who, f.Owner, f.Secret, f.IsClaim = "from the origin "+quote(origin), "", "", true
 	o.Monitor.CountFailure(f)
 }

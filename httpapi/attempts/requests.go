@@ -188,6 +188,8 @@ func (o *Observer) rejected(r *http.Request, k *problem.Kind, rejection *auth.Re
 	case k.Reason == "UNKNOWN_HOST":
 		why.cause = "the host name " + quote(r.Host) + " is unknown (403 UNKNOWN_HOST)"
 		o.misdirected(r, "", why)
+	case k.Reason == "NOT_LOCAL":
+		o.misdirected(r, "", why)
 	}
 }
 

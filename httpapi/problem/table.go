@@ -331,7 +331,11 @@ var (
 		What:   "the request comes from a web page whose origin may not send it",
 		Remedy: "add the origin to http.cors_origins; the console accepts only its own"})
 	_ = access.add(Kind{Status: 403, Reason: "UNKNOWN_HOST", Guide: "security.md#host-names",
-		What: "the node does not know this host name", Remedy: "add it to http.allowed_hosts"})
+		What:   "the node does not know this host name",
+		Remedy: "give the node an API key; on a node with auth.allow_anonymous, add the name to http.allowed_hosts"})
+	_ = access.add(Kind{Status: 403, Reason: "NOT_LOCAL", Guide: "security.md#anonymous-access",
+		What:   "a proxy has forwarded the request for another machine, but the node has no credential",
+		Remedy: "give the node an API key"})
 	_ = access.add(Kind{Status: 503, Reason: "AUTH_UNAVAILABLE",
 		What: "the node could not check the credential", Remedy: "keep the credential, and try again"})
 )

@@ -19,12 +19,14 @@ import (
 	"mainstem/httpapi/problem"
 )
 
-// A request passes these handlers from the top. The admin port has the same stack without MarkProxied.
+// A request passes these handlers from the top. The admin port has the same stack without MarkProxied and
+// reportOrigins.
 //
 //	observePreflights        counts the preflights after which a browser gives up
-//	checkHost                rejects unknown host names, if clients need no credentials
+//	checkAnonymous           without credentials, rejects unknown host names, and other machines at a local port
 //	console.MarkProxied      marks a request that has passed a proxy
 //	forwarded                finds the original client behind trusted proxies
+//	reportOrigins            passes the origins of refused web pages to `mainstem dev`
 //	withManual               serves the manual
 //	withConsole              serves the pages of the console
 //	(paths of the port)      answers 404 to paths of the other port
@@ -47,7 +49,8 @@ func (s *server) clientHandler() http.Handler {
 		})
 	}
 	next = s.withManual(s.withConsole(console.APIs{Streams: true, Cluster: s.ports.admin == nil}, next))
-	return s.observePreflights(s.checkHost(console.MarkProxied(forwarded.New(s.cfg.Proxy.Config).Handler(next))))
+	next = console.MarkProxied(forwarded.New(s.cfg.Proxy.Config).Handler(s.reportOrigins(next)))
+	return s.observePreflights(s.checkAnonymous(s.cfg.Server.Addr, next))
 }
 
 // adminHandler returns the handler of the admin port. It serves no streams, because operators may leave
@@ -77,15 +80,37 @@ func (s *server) adminHandler() http.Handler {
 		}
 	})
 	pages := s.withManual(s.withConsole(console.APIs{Cluster: true}, next))
-	return s.observePreflights(s.checkHost(forwarded.New(cfg).Handler(pages)))
+	return s.observePreflights(s.checkAnonymous(s.cfg.Server.AdminAddr, forwarded.New(cfg).Handler(pages)))
 }
 
-// checkHost rejects unknown host names if clients need no credentials. Probes and metrics accept all names. The
-// check ignores X-Forwarded-Host, because a web page can send this header.
-func (s *server) checkHost(next http.Handler) http.Handler {
+// checkAnonymous protects the port at addr if clients need no credentials. Probes are exempt, and metrics accept all
+// host names. X-Forwarded-Host never makes a name acceptable, because a web page can send this header.
+func (s *server) checkAnonymous(addr string, next http.Handler) http.Handler {
 	if s.credentials.clients.Required() {
 		return next
 	}
+	hosts, isLocal := s.ownHosts(), s.cfg.IsLocalPort(addr)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var rejection *auth.Rejection
+		switch {
+		case adminapi.IsProbe(r.URL.Path):
+		case isLocal && forwarded.IsForOtherMachine(r.Header, hosts):
+			rejection = auth.NotLocal("give it an API key: set DS_AUTH__API_KEY to the output of `openssl rand -hex 32`, " +
+				"and send the key as Authorization: Bearer; if the proxy admits only trusted clients, set auth.allow_anonymous instead")
+		case r.URL.Path != wire.MetricsPath:
+			rejection = hosts.Check(r)
+		}
+		if rejection != nil {
+			s.attempts.Load().Refused(r, nil, vitals.Operation{}, rejection)
+			problem.Write(w, r, rejection)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// ownHosts returns the names of this node.
+func (s *server) ownHosts() auth.Hosts {
 	machine, _ := os.Hostname() // "" after an error
 	own := []string{machine, s.cfg.Peers.Host()}
 	for _, address := range []string{s.cfg.HTTP.PublicURL, "//" + s.cfg.Server.Addr, "//" + s.cfg.Server.AdminAddr} {
@@ -97,12 +122,17 @@ func (s *server) checkHost(next http.Handler) http.Handler {
 	for _, name := range own {
 		hosts = append(hosts, auth.NormalizeHost(name))
 	}
+	return hosts
+}
+
+// reportOrigins calls Config.RefusedOrigin, if it is set.
+func (s *server) reportOrigins(next http.Handler) http.Handler {
+	if s.refusedOrigin == nil {
+		return next
+	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		rejection := hosts.Check(r)
-		if rejection != nil && !adminapi.IsProbe(r.URL.Path) && r.URL.Path != wire.MetricsPath {
-			s.attempts.Load().Refused(r, nil, vitals.Operation{}, rejection)
-			problem.Write(w, r, rejection)
-			return
+		if origin := r.Header.Get("Origin"); origin != "" && !s.startup.origins.Admits(r) {
+			s.refusedOrigin(origin)
 		}
 		next.ServeHTTP(w, r)
 	})

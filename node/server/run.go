@@ -51,6 +51,9 @@ type Config struct {
 	Reloads <-chan os.Signal
 	// Ready is called once, when the node can serve requests. nil: nothing is called.
 	Ready func(clients net.Addr, adminToken string)
+	// RefusedOrigin is called, possibly concurrently, for each request of a web page that http.cors_origins does not
+	// permit. The origin is unchecked text from the client. It may be nil.
+	RefusedOrigin func(origin string)
 }
 
 // server is a running node with its ports.
@@ -62,6 +65,8 @@ type server struct {
 	queue   *logqueue.Writer    // of log; nil if the lines go directly to their output
 	metrics *prometheus.Registry
 	tracer  trace.Tracer // nil if requests are not traced
+
+	refusedOrigin func(origin string) // Config.RefusedOrigin
 
 	conditions  *conditions.List
 	stopping    <-chan struct{} // closed when the context of Run ends
@@ -83,6 +88,7 @@ type server struct {
 // phase in which it occurred.
 func Run(ctx context.Context, cfg Config) (err error) {
 	s := newServer(cfg)
+	s.refusedOrigin = cfg.RefusedOrigin
 	s.stopping, s.refusal = ctx.Done(), make(chan error, 1)
 	var deadline time.Time // end of the shutdown timeout
 	tasksErr := make(chan error, 1)

@@ -37,6 +37,12 @@ func (l *Loaded) validateAccess(command string) (problems []error) {
 	return problems
 }
 
+// IsLocalPort reports whether the port at addr needs no credential only because no other machine can connect to it.
+func (c *Config) IsLocalPort(addr string) bool {
+	host, _, _ := net.SplitHostPort(addr)
+	return isLoopback(host) && !c.Auth.required() && !c.Auth.AllowAnonymous && c.TLS.Mode != ModeMTLS
+}
+
 // isEmpty reports whether the operator has named a setting, but no source has a value for it.
 func (l *Loaded) isEmpty(key string) bool { return l.emptyIn[key] != "" && l.texts[key] == "" }
 

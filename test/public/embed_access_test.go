@@ -35,6 +35,34 @@ func TestAnEmbeddedNodeRefusesADurationWithoutAUnit(t *testing.T) {
 	}
 }
 
+func TestAnEmbeddedNodeWithoutPublicNamesServesOnlyItsMachine(t *testing.T) {
+	for name, c := range map[string]struct {
+		hosts  []string
+		client string
+		want   int
+	}{
+		"stranger":    {nil, "203.0.113.7", http.StatusForbidden},
+		"developer":   {nil, "::1", http.StatusCreated},
+		"public name": {[]string{"app.example"}, "203.0.113.7", http.StatusCreated},
+	} {
+		server := httptest.NewServer(open(t, embed.Config{InMemory: true, AllowedHosts: c.hosts}))
+		t.Cleanup(server.Close)
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodPut, server.URL+"/v1/stream/a", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Header = harness.Headers("X-Forwarded-For", c.client, "Sec-Fetch-Site", "same-origin")
+		res, err := server.Client().Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		res.Body.Close()
+		if res.StatusCode != c.want {
+			t.Errorf("%s: got %d, want %d", name, res.StatusCode, c.want)
+		}
+	}
+}
+
 func TestAnEmbeddedNodeRefusesForeignPages(t *testing.T) {
 	n := open(t, embed.Config{InMemory: true, AllowedHosts: []string{"*.App.example"},
 		HTTP: httpapi.Config{PublicURL: "https://public.example"}})

@@ -157,7 +157,7 @@ func checkProxies(s settings) (string, Level) {
 // openAt returns the finding for access that is open at the address in a setting.
 func (s settings) openAt(key, access string) (message string, level Level) {
 	if s.onLoopback(key) {
-		return fmt.Sprintf("%s at %s, which only this machine can reach", access, s[key]), Notice
+		return fmt.Sprintf("%s at %s, which only this machine can reach unless a proxy or a tunnel publishes it", access, s[key]), Notice
 	}
 	return fmt.Sprintf("%s at %s", access, s[key]), Warning
 }

@@ -27,7 +27,7 @@ const sizeOf = (orders) => JSON.stringify(Array.from({ length: orders }, (_, i) 
 await send("POST", "shop/orders", [0, 1, 2, 3, 4, 5, 6].map(order), producer(0))
 // A page can switch only to the members that its node knew when it served the page.
 while ((await get(`${nodes[0]}/ui/session`)).other_nodes?.length !== 2) await sleep(100)
-const proxied = await fetch(`${nodes[0]}/ui/`, { headers: { "X-Forwarded-For": "192.0.2.1" } })
+const proxied = await fetch(`${nodes[0]}/ui/`, { headers: { "X-Forwarded-For": "127.0.0.1" } })
 assert(!proxied.headers.get("Content-Security-Policy").includes(nodes[1]))
 await page.goto(`${nodes[0]}/ui/#/backups`)
 await see("No backup yet")
