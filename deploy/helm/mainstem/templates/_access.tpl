@@ -33,7 +33,7 @@ arise with a new cluster: the clients of a running one would not have it.
 {{- else if $runs }}
 {{- fail (printf "the nodes need a credential, and the chart adds no key to a running release, because it would lock out all clients. %s" $choices) }}
 {{- else if and .Release.IsUpgrade (not $canLookUp) }}
-{{- fail (printf "the nodes need a credential, and this rendering of an upgrade cannot look up a generated key; for a dry run, use --dry-run=server. %s" $choices) }}
+{{- fail (printf "the nodes need a credential, and this rendering of an upgrade cannot look up a generated key; for a dry run or helm diff, use --dry-run=server, and in Helmfile, add this flag to helmDefaults.diffArgs. If the release has no generated key: %s" $choices) }}
 {{- else -}}
 true
 {{- end }}
