@@ -386,7 +386,7 @@ paths:
             Vary: {$ref: '#/components/headers/Vary'}
             Content-Security-Policy: {$ref: '#/components/headers/Content-Security-Policy'}
         '307':
-          description: Location has the same request with the offset of the position.
+          description: Location has the same request with the offset of the position. Only a node without authentication redirects, and only a request without Authorization and Origin.
           headers:
             Location: {$ref: '#/components/headers/Location'}
             Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
@@ -2131,7 +2131,7 @@ components:
       description: The index of the first message of the response.
       schema: {type: integer, format: int64}
     Stream-Start-Offset:
-      description: The `before` of the next page.
+      description: The offset at which a page or a read from a position starts. It is the `before` of the next page.
       schema: {$ref: '#/components/schemas/Offset'}
     Stream-Earliest-Offset:
       description: The earliest retained offset, if data was removed.

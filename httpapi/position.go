@@ -71,9 +71,11 @@ func (q *readQuery) parseFrom(value string) (err error) {
 
 func (q *readQuery) isPage() bool { return q.PageMessages > 0 }
 
-// redirectToOffset responds to a read from a position. The client repeats the request with the offset, so
-// the position is resolved once, and caches see only URLs whose meaning does not change.
-func (r *readRequest) redirectToOffset() error {
+// isRelative reports whether the same URL can select other data later.
+func (q *readQuery) isRelative() bool { return q.From.Now() || q.position != nil }
+
+// resolvePosition sets the start of the read to the offset of its position.
+func (r *readRequest) resolvePosition() error {
 	position := *r.query.position
 	switch {
 	case position.Kind == stream.KeyPosition && position.Stream != r.query.Name:
@@ -82,12 +84,24 @@ func (r *readRequest) redirectToOffset() error {
 		position.Incarnation = r.condition.Incarnation
 	}
 	offset, err := r.session.Resolve(r.Ctx(), r.query.Name, position)
-	target := offset.String()
 	if replica.IsNotFound(err) && r.waitsAtStart() {
-		target, err = "-1", nil
+		return nil // From is still the start.
 	}
-	if err != nil {
-		return err
+	r.query.From = stream.FromOffset(offset)
+	return err
+}
+
+// needsRedirect reports whether a read from a position is redirected to its offset, whose response a shared cache can
+// serve. No such cache keeps a private response. A page from another origin gets no redirect either: Chromium keeps the
+// connection of a redirect until the preflight for its target has ended, so six redirects leave none for the preflights.
+func (r *readRequest) needsRedirect() bool {
+	return !r.isPrivate() && len(r.Request().Header[header.Origin]) == 0
+}
+
+func (r *readRequest) redirectToOffset() {
+	target := "-1"
+	if offset, isNamed := r.query.From.Offset(); isNamed {
+		target = offset.String()
 	}
 	key := "offset"
 	if r.query.isPage() {
@@ -98,7 +112,6 @@ func (r *readRequest) redirectToOffset() error {
 	h[header.Location] = []string{"?" + replaceParameter(r.Request().URL.RawQuery, key, target)}
 	h[header.CacheControl], h[header.ContentLength] = header.NoStore, header.Zero
 	r.Response().WriteHeader(http.StatusTemporaryRedirect)
-	return nil
 }
 
 // waitsAtStart reports whether a read from a position waits for the creation of its stream. Each position

@@ -62,6 +62,30 @@ func TestAPositionRedirectsToItsOffset(t *testing.T) {
 	wantText(t, r, "data:[5]\n\nevent: control\ndata:{\"streamNextOffset\":\""+offsets[4]+`","streamNextIndex":6,`)
 }
 
+func TestAPositionOfAPageOrWithACredentialIsServedInPlace(t *testing.T) {
+	_, s, offsets := newChat(t, httpapi.Config{CORSOrigins: anyOrigin})
+	do(s, "POST", chatPath, "", "Stream-Closed", "true").want(t, http.StatusNoContent)
+	for name, value := range map[string]string{"Origin": "https://page.example", "Authorization": "Bearer for-a-proxy"} {
+		for query, want := range map[string]struct{ start, text string }{
+			"offset=tail:2":                {offsets[2], "[4,5]"},
+			"offset=tail:0":                {offsets[4], "[]"},
+			"offset=index:2":               {offsets[1], "[1,2,3,4,5]"},
+			"offset=tail:1&live=long-poll": {offsets[3], "[5]"},
+			"before=index:4&limit=1":       {offsets[1], "[1,2,3]"},
+		} {
+			r := do(s, "GET", chatPath+"?"+query, "", name, value, "If-None-Match", "*")
+			r.want(t, http.StatusOK, "Stream-Start-Offset", want.start, "Cache-Control", "no-store", "Etag", "")
+			wantText(t, r, want.text)
+		}
+		r := do(s, "GET", chatPath+"?offset=tail:1&live=sse", "", name, value)
+		r.want(t, http.StatusOK, "Stream-Index", "5", "Cache-Control", "private, no-cache, no-transform")
+		wantText(t, r, "data:[5]\n")
+		wantText(t, do(s, "GET", chatPath+"?before=index:4&limit=1&view=appends", "", name, value), `"index":1,"messages":3`)
+		do(s, "GET", chatPath+"?offset=index:7", "", name, value).want(t, http.StatusBadRequest)
+		do(s, "GET", "/v1/stream/missing?offset=tail:1", "", name, value).want(t, http.StatusNotFound)
+	}
+}
+
 func TestInvalidPositionsAndPagesGetAnExample(t *testing.T) {
 	_, s, offsets := newChat(t, httpapi.Config{})
 	for query, example := range map[string]string{
@@ -199,8 +223,7 @@ func TestPositionsAndPagesNeedTheRightToRead(t *testing.T) {
 					r.want(t, http.StatusForbidden, "Location", "")
 					continue
 				}
-				r.want(t, http.StatusTemporaryRedirect)
-				do(s, "GET", chatPath+r.header.Get("Location"), "").want(t, http.StatusOK)
+				r.want(t, http.StatusOK, "Location", "", "Cache-Control", "no-store")
 			}
 		}
 	}

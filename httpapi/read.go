@@ -83,10 +83,16 @@ func (s *Server) startRead(c *request.Context) (*live.Conn, error) {
 	if err := r.parse(); err != nil {
 		return nil, err
 	}
-	switch {
-	case r.query.position != nil:
-		return nil, r.redirectToOffset()
-	case r.query.describes:
+	if r.query.position != nil {
+		if err := r.resolvePosition(); err != nil {
+			return nil, err
+		}
+		if r.needsRedirect() {
+			r.redirectToOffset()
+			return nil, nil
+		}
+	}
+	if r.query.describes {
 		return nil, r.describePage()
 	}
 	chunk, err := r.readFirst()
@@ -135,7 +141,7 @@ func (r *readRequest) parse() error {
 	if !s.cfg.DisableCompression {
 		r.tagging.codings = preferredCodings(h[header.AcceptEncoding])
 	}
-	if cached := h[header.IfNoneMatch]; len(cached) > 0 && !q.From.Now() && q.indexes == nil {
+	if cached := h[header.IfNoneMatch]; len(cached) > 0 && !q.isRelative() && q.indexes == nil {
 		r.tagging.cached = cached
 		q.IsCached = r.tagging.isCached
 	}
@@ -184,7 +190,7 @@ func (r *readRequest) writeChunk(chunk *stream.Chunk) error {
 	}
 	r.setPositionHeaders(chunk)
 	h[header.ContentType] = []string{string(chunk.ContentType)}
-	if r.query.isPage() {
+	if r.query.isPage() || r.query.position != nil {
 		h[header.StartOffset] = []string{chunk.From.String()}
 	}
 	if r.query.Mode == replica.LongPoll && !chunk.EndOfStream() {
@@ -245,11 +251,11 @@ func (r *readRequest) setPositionHeaders(chunk *stream.Chunk) {
 	}
 }
 
-// setCacheHeaders sets Cache-Control, ETag and Vary. Responses to reads from "now" are not cached,
-// because their meaning changes with time.
+// setCacheHeaders sets Cache-Control, ETag and Vary. Responses to reads from "now" or from a position
+// are not cached, because their meaning changes with time.
 func (r *readRequest) setCacheHeaders(chunk *stream.Chunk, k coding) {
 	s, h := r.server, r.Response().Header()
-	if r.query.From.Now() || r.query.indexes != nil || r.hasIncrementedOffset(chunk) {
+	if r.query.isRelative() || r.query.indexes != nil || r.hasIncrementedOffset(chunk) {
 		h[header.CacheControl] = header.NoStore
 		return
 	}

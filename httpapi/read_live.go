@@ -61,7 +61,7 @@ func (r *readRequest) openSSE(chunk *stream.Chunk) (*live.Conn, error) {
 	r.SetStaleness(&r.session)
 	h := r.Response().Header()
 	h[header.CacheControl] = valCacheEvents
-	if r.isPrivate() {
+	if r.isPrivate() || r.query.position != nil {
 		h[header.CacheControl] = valCachePrivateEvents
 		addVaryCredential(h)
 	}

@@ -24,7 +24,7 @@ type readQuery struct {
 
 	wantsTicket bool // ticket=new
 
-	position  *stream.Position // replaces From; nil for an offset
+	position  *stream.Position // resolves to From; nil for an offset
 	describes bool             // view=appends
 	indexes   *indexRange      // nil for all messages
 }

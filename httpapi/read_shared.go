@@ -80,7 +80,7 @@ func (p *readPart) target(base string) (path string, query url.Values, subject s
 	}
 	query.Set("offset", p.Offset)
 	name, err := request.ParseName(p.Stream)
-	if position, _ := stream.ParsePosition(p.Offset); err == nil && position != nil { // A part cannot follow a redirect.
+	if position, _ := stream.ParsePosition(p.Offset); err == nil && position != nil { // A part continues a read, so it has an offset.
 		err = problem.Invalid("the offset of the part", "is a position", "use Stream-Next-Offset of the read that has returned the ticket")
 	}
 	return base + string(name), query, readSubject(name), err

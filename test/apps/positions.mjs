@@ -35,8 +35,24 @@ const history = await build({
   alias: { "@mainstem/sdk/browser": "../../sdk/js/src/browser.ts" },
   nodePaths: ["node_modules"], bundle: true, format: "esm", write: false,
 })
+const dashboard = await build({
+  stdin: { contents: `export { Reader } from "../../sdk/js/src/browser.ts"`, resolveDir: process.cwd() },
+  nodePaths: ["node_modules"], bundle: true, globalName: "mainstem", write: false,
+})
 /** @type {Record<string, string>} */
 const pages = {
+  "/dashboard": `<script>${dashboard.outputFiles[0].text}
+    var rows = [], failures = []
+    // The client retries after a timeout, which would hide a request that has stalled.
+    const watched = (url, init) => fetch(url, init).catch((error) => {
+      if (init.signal.reason?.message === "timeout") failures.push(url)
+      throw error
+    })
+    const reader = new mainstem.Reader({ url: "${origin}", token: "${token}", fetch: watched })
+    async function show(i) {
+      for await (const value of reader.messages("status/" + i, { from: { tail: 1 } })) rows.push(value)
+    }
+    for (let i = 0; i < 20; i++) show(i).catch((error) => failures.push(String(error)))</script>`,
   "/": `<script>${client.outputFiles[0].text}
     var received = {}
     async function follow(url, token, offset) {
@@ -75,6 +91,14 @@ for (const [offset, first] of Object.entries(firstMessages)) { // A page has at 
   assert.deepEqual(Object.values(await page.evaluate("received")), [want, want, want], offset)
   await page.close()
 }
+
+// More reads than the tab has connections start at once, and each needs a preflight.
+const numbers = Array.from({ length: 20 }, (_, i) => i)
+for (const i of numbers) await send("PUT", [i], {}, `${origin}/v1/stream/status/${i}`)
+const board = await openPage(`${site}/dashboard`)
+await board.waitForFunction("rows.length === 20 || failures.length", null, { polling: 20 })
+assert.deepEqual(await board.evaluate("[failures, rows.sort((a, b) => a - b)]"), [[], numbers])
+await board.close()
 
 const texts = Array.from({ length: 160 }, (_, i) => `message ${i}`), long = `${origin}/v1/stream/long`
 await send("PUT", [], {}, long)

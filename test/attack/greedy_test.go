@@ -53,7 +53,7 @@ func greedyRequests() map[string]userRequest {
 	return map[string]userRequest{
 		"reads":             get(ownStream + "large?offset=-1"),
 		"compressed reads":  get(ownStream+"large?before=now&limit=4{n}", acceptsCompression...),
-		"positions":         {"GET", ownStream + "large?offset=index:{n}", "", nil, 307},
+		"positions":         {"GET", ownStream + "large?offset=index:{n}", "", nil, 200},
 		"heads":             {"HEAD", ownStream + "many/{n}", "", nil, 200},
 		"long-polls":        get(ownStream + "large?offset=-1&live=long-poll"),
 		"SSE":               get(ownStream + "large?offset=-1&live=sse"),

@@ -101,7 +101,7 @@ func (n *node) callReads() {
 		}
 	}
 	n.call("readStream", 200, chat, "offset=now")
-	n.call("readStream", 307, chat, "offset=tail:1")
+	n.call("readStream", 200, chat, "offset=tail:1")
 	n.call("readStream", 400, chat, "offset=wrong")
 	n.call("readStream", 200, chat, "before=now", "limit=1")
 	appends := n.call("readStream", 200, chat, "before=now", "view=appends")
@@ -135,7 +135,7 @@ func (n *node) callErrors() {
 	n.call("createStream", 412, chat, "If-None-Match=*")
 	n.call("appendToStream", 404, "name=missing", "body=5", timing)
 	n.call("appendToStream", 400, "name=state", "body=5", timing)
-	n.call("readStream", 307, chat, "offset=tail:1", local)
+	n.call("readStream", 200, chat, "offset=tail:1", local)
 	n.call("readStream", 400, chat, "offset=index:1000", local)
 	n.call("readStream", 304, chat, local, "If-None-Match=*", "before="+n.call("headStream", 200, chat).Header.Get("Stream-Next-Offset"))
 }
