@@ -52,7 +52,7 @@ type Config struct {
 	// Concurrent requests call it concurrently. It may be nil.
 	Retrying func(err error)
 	// HTTPClient sends the requests. Its timeouts must be longer than a long-poll of the server. The
-	// default is a new client that waits up to 90 s for the header of a response. Leave Timeout at 0, because it
+	// default is a new client that waits up to 90 s for a response, and 45 s in a live read. Leave Timeout at 0, because it
 	// also ends a transfer that makes progress. Use the ResponseHeaderTimeout of its transport instead.
 	// With OtherURLs, it must not limit the number of connections, because probes need their own.
 	// With your own client, concurrent appends share no request, and a burst of calls is not limited to 64 connections.
@@ -110,6 +110,8 @@ func New(cfg Config) (*Client, error) {
 			dialer.Timeout = failoverDialTimeout
 		}
 		transport.DialContext = dialer.DialContext
+		// Without pings, each repetition of a request would use the same dead HTTP/2 connection.
+		transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: liveSilenceMax, PingTimeout: liveSilenceMax}
 		c.http = &http.Client{Transport: transport}
 	}
 	if c.http.CheckRedirect == nil {
@@ -149,6 +151,9 @@ type request struct {
 // do sends a request and repeats it while that is safe and the retry timeout has not passed. The
 // response has a status below 300, or 304. The caller must close its body.
 func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
+	if r.isLive && c.ownsHTTP {
+		r.silence = liveSilenceMax // It doubles for a server with longer long-polls.
+	}
 	ctx, cancel := c.requests.bind(ctx)
 	res, err := c.repeat(ctx, r)
 	if err != nil {

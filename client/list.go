@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"iter"
 	"net/http"
@@ -11,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 )
+
+var errNoListing = errors.New("the response is no list of streams; use the URL of a node, or check each proxy")
 
 // List returns the streams whose names begin with a prefix, sorted by name. It requests them in
 // pages of pageSize streams; 0 selects the default of the server. If a request fails, the sequence
@@ -36,7 +39,10 @@ func (c *Client) list(ctx context.Context, prefix string, pageSize int, filters 
 				Next    string `json:"next"` // "" on the last page
 			}
 			err := c.getListing(ctx, query, &page)
-			if err == nil && page.Next != "" {
+			switch {
+			case err == nil && page.Streams == nil:
+				err = errNoListing
+			case err == nil && page.Next != "":
 				err = continueAfter(query, page.Next)
 			}
 			if err != nil {

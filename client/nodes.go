@@ -93,6 +93,9 @@ func (c *Client) sendWatched(req *http.Request, r request, choice uint64, moves 
 	giveUp := func(cause error) {
 		c.leaveNode(choice)
 		cancel(cause)
+		if r.isLive && c.ownsHTTP { // If the network has changed, they are dead too, and each would cost another timeout.
+			c.http.CloseIdleConnections()
+		}
 	}
 	if r.silence == 0 && c.ownsHTTP { // Another HTTP client can permit longer long-polls.
 		r.silence = silenceMax
@@ -120,7 +123,10 @@ func (c *Client) sendWatched(req *http.Request, r request, choice uint64, moves 
 		}
 		return nil, moves.abandon(err)
 	}
-	body := receivedBody{res.Body, moves, moves.timer, func() error { return context.Cause(ctx) }}
+	body := receivedBody{res.Body, moves, moves.timer, silenceMax, func() error { return context.Cause(ctx) }}
+	if r.isLive {
+		body.limit = liveSilenceMax
+	}
 	res.Body = endingBody{body, func() { cancel(nil) }}
 	return res, nil
 }

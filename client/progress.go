@@ -19,9 +19,11 @@ import (
 // byte moves, and a patience ends the repetitions of a request.
 
 const (
-	// silenceMax limits the time in which an attempt moves no byte. It is longer than a server waits for new data in
-	// a long-poll.
+	// silenceMax limits the time in which an attempt moves no byte.
 	silenceMax = 90 * time.Second
+	// liveSilenceMax replaces silenceMax for a live read. By default, a node sends a comment in SSE every 15 s, and ends
+	// a long-poll after 30 s.
+	liveSilenceMax = 45 * time.Second
 
 	// The buffers of both sides hide the progress of the last bytes of an upload. These bytes get the time that a very
 	// slow link needs.
@@ -153,11 +155,12 @@ type receivedBody struct {
 	io.ReadCloser
 	watch *watch
 	timer *time.Timer
+	limit time.Duration
 	cause func() error // of the end of the attempt, or nil
 }
 
 func (b receivedBody) Read(p []byte) (int, error) {
-	b.timer.Reset(silenceMax)
+	b.timer.Reset(b.limit)
 	n, err := b.ReadCloser.Read(p)
 	b.timer.Stop()
 	b.watch.heard()

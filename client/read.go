@@ -22,6 +22,8 @@ const (
 	Now   = "now" // at the tail
 )
 
+var errNoOffset = errors.New("no Stream-Next-Offset header")
+
 // Chunk is the part of a stream that one response contains.
 type Chunk struct {
 	Data        []byte // a JSON array of messages if ContentType is application/json
@@ -73,6 +75,20 @@ func (c *Client) FollowSSE(ctx context.Context, name, offset string) iter.Seq2[C
 	return c.chunks(ctx, name, offset, sse)
 }
 
+// FollowPersistent is like Follow, but keeps going until the stream is closed. Use it for a feed that is open all day.
+//
+//   - It survives outages of any length, also of Config.Token once that has returned a token. As a result, it never
+//     reports an unreachable URL.
+//   - It waits for a missing stream, and then reads it from its start. It does the same if the stream expires or is
+//     deleted later.
+//   - If retention has removed unread data, it skips to the oldest remaining data.
+//   - After a cluster restore, it continues with the first data that was appended since.
+//
+// The sequence still ends with an error if the credential is invalid or lacks permission, or when ctx ends.
+func (c *Client) FollowPersistent(ctx context.Context, name, offset string) iter.Seq2[Chunk, error] {
+	return c.chunks(ctx, name, offset, persistent)
+}
+
 // readMode is the way in which a read continues at the tail.
 type readMode int
 
@@ -80,6 +96,7 @@ const (
 	catchUp readMode = iota // not at all
 	longPoll
 	sse
+	persistent // with long-polls
 )
 
 // reader is the state of one iteration over the chunks of a stream.
@@ -96,6 +113,8 @@ type reader struct {
 	waits          bool    // The next request is a live read.
 	start          *Chunk  // the result for Now, until the caller has a chunk
 	leaderless     int     // number of nodes that had neither a leader nor more data
+	hasContact     bool    // A node has responded.
+	failures       int     // of a persistent read, since its last chunk
 	isDone         bool
 }
 
@@ -105,6 +124,9 @@ func (c *Client) chunks(ctx context.Context, name, offset string, mode readMode)
 		r := reader{client: c, name: name, target: target, mode: mode, yield: yield, offset: offset}
 		for err == nil && !r.isDone {
 			err = c.repeatInterrupted(ctx, func() error { return r.step(ctx) })
+			if err != nil && mode == persistent {
+				err = r.persist(ctx, err)
+			}
 		}
 		if err == nil || r.start != nil && ctx.Err() == nil && !yield(*r.start, nil) {
 			return
@@ -160,7 +182,7 @@ func (r *reader) deliver(chunk Chunk) {
 
 func (r *reader) advance(chunk Chunk) {
 	r.offset, r.cursor, r.nextIndex = chunk.Next, chunk.cursor, chunk.NextIndex
-	r.waits = r.waits || chunk.UpToDate
+	r.waits, r.hasContact, r.failures = r.waits || chunk.UpToDate, true, 0
 	if chunk.ContentType != "" {
 		r.contentType = chunk.ContentType
 	}
@@ -215,7 +237,7 @@ func (r *reader) readChunk(ctx context.Context) (Chunk, error) {
 	}
 	if h.Get("Stream-Next-Offset") == "" {
 		target, _ := url.Parse(req.url) // The request was sent.
-		return Chunk{}, fmt.Errorf("the response to GET %s has no Stream-Next-Offset header", target.Redacted())
+		return Chunk{}, fmt.Errorf("the response to GET %s has %w", target.Redacted(), errNoOffset)
 	}
 	return chunkFromHeader(h, data), nil
 }

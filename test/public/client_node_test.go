@@ -195,6 +195,29 @@ func TestSSEReturnsAllDataOnceWhereverAResponseEnds(t *testing.T) {
 	readers.Wait()
 }
 
+func TestAPersistentReadFollowsEachNewStream(t *testing.T) {
+	var direct *client.Client
+	var missing atomic.Int64
+	c, direct := connect(t, httpapi.Config{}, func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+		if missing.Add(1) == 3 {
+			create(t, direct, "s", "[0,1]")
+		}
+		node.ServeHTTP(w, r)
+	})
+	var got []int
+	for n, err := range client.Messages[int](c.FollowPersistent(t.Context(), "s", client.Last(1))) {
+		must(t, err)
+		if got = append(got, n); n == 1 {
+			must(t, direct.Delete(t.Context(), "s"))
+			create(t, direct, "s", "[2]")
+			add(t, direct, "s", "[3]", true)
+		}
+	}
+	if want := []int{0, 1, 2, 3}; !slices.Equal(got, want) {
+		t.Fatalf("got %v, want %v", got, want)
+	}
+}
+
 func TestMessagesDecodesFromAnExactIndex(t *testing.T) {
 	c, _ := connect(t, httpapi.Config{ChunkBytes: 1}, nil)
 	ctx := t.Context()
