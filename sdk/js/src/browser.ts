@@ -18,4 +18,14 @@ export type { Labels } from "./labels.ts"
 export type { CloseReason, StreamMetadata } from "./reader.ts"
 export { path } from "./names.ts"
 export { Reader } from "./reader.ts"
-export type { Batch, Folder, ListOptions, Page, Position, ReadOptions, StreamEntry, StreamInfo } from "./reader.ts"
+export type {
+  Batch,
+  Folder,
+  FollowOptions,
+  ListOptions,
+  Page,
+  Position,
+  ReadOptions,
+  StreamEntry,
+  StreamInfo,
+} from "./reader.ts"

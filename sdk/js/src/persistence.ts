@@ -9,6 +9,12 @@ import {
   WrongUrlError,
 } from "./errors.ts"
 import { escapeName } from "./names.ts"
+import { times } from "./times.ts"
+
+/** Returns the pause after a failure. It doubles up to the time that a token function gets to recover. */
+export function persistentPauseMs(failures: number): number {
+  return Math.min(times.backoffMs * 2 ** failures, times.tokenMs)
+}
 
 /**
  * Reports whether the same read can succeed later. Before `hasContact`, a response of another server or an error of the

@@ -4,7 +4,7 @@ import { ClosedError, ignore, InvalidRequestError, NotFoundError, WriterFailedEr
 import type { Labels } from "./labels.ts"
 import { type LiveRead, LiveReads, whenCreated, whileHidden } from "./live-reads.ts"
 import { canonicalName, escapeName } from "./names.ts"
-import { canPass, isLost, isOvertaken, survivingEnd } from "./persistence.ts"
+import { canPass, isLost, isOvertaken, persistentPauseMs, survivingEnd } from "./persistence.ts"
 import { type Reply, responseWith, WholeReply } from "./replies.ts"
 import type { Control } from "./shared-reads.ts"
 import { eventsOf, type ServerEvent, wholeEventsOf } from "./sse.ts"
@@ -24,8 +24,9 @@ export type Position =
 
 export interface Abortable {
   /**
-   * Cancels the read. `messages`, `read`, `text` and `follow` then end without an error, whereas `page`, `info`,
-   * `list` and `deletePrefix` throw.
+   * Cancels the call, which then throws the signal's reason, so that a partial result never looks complete. Only
+   * `follow` and live reads end without an error, because an abort is the usual way to leave them. If you need the
+   * whole stream from a live read, call `signal.throwIfAborted()` after the loop.
    *
    * @defaultValue none.
    */
@@ -205,6 +206,17 @@ export interface ListOptions extends Abortable {
   withoutLabel?: string | undefined
 }
 
+/** The options of `reader.follow`. */
+export interface FollowOptions extends ListOptions {
+  /**
+   * Lets the loop survive outages of any length, like a [persistent read](#persistent). Pass `true` if your page can
+   * start during an outage. With `false`, the loop throws after `retrySeconds`.
+   *
+   * @defaultValue `true` once the first listing has arrived, so that a wrong `url` fails fast.
+   */
+  persistent?: boolean
+}
+
 /** The state of one read. */
 interface Reading {
   readonly name: string
@@ -255,7 +267,7 @@ export class Reader {
   async *messages<T = unknown>(name: string, options: ReadOptions = {}): AsyncGenerator<T, void> {
     for await (const batch of this.#wholeStream<T>(name, options, false)) {
       for (const message of batch.messages) {
-        if (options.signal?.aborted) return
+        if (endsQuietly(options)) return
         yield message
       }
     }
@@ -379,20 +391,20 @@ export class Reader {
   }
 
   /**
-   * Yields a folder's full listing immediately, and again after each change. It takes the same options as `list`, and
+   * Yields a folder's full listing immediately, and again after each change. It also takes the options of `list`, and
    * runs until you leave the loop or abort `signal`.
    *
    * ```ts
    * for await (const { streams } of reader.follow("notes/", { signal })) show(streams)
    * ```
    */
-  async *follow(prefix: string, options: ListOptions = {}): AsyncGenerator<Folder, void> {
+  async *follow(prefix: string, options: FollowOptions = {}): AsyncGenerator<Folder, void> {
     const { signal } = options
     let streams = new Map<string, StreamEntry>()
     let folders = new Set<string>()
     let last: Folder | undefined
     try {
-      for await (const changes of this.folderChanges(prefix, options)) {
+      for await (const changes of this.#lastingChanges(prefix, options)) {
         for (const { type, data } of changes) {
           if (type === "stream") streams.set(data.name, data)
           if (type === "folder") folders.add(data.name)
@@ -484,6 +496,22 @@ export class Reader {
     return responseWith(events, reply, reply.url)
   }
 
+  // Each connection begins with a listing, so an outage loses no change.
+  async *#lastingChanges(prefix: string, options: FollowOptions): AsyncGenerator<FolderChange[], void> {
+    for (let failures = 0, hasListing = false; !options.signal?.aborted;) {
+      try {
+        for await (const changes of this.folderChanges(prefix, options)) {
+          failures = 0
+          hasListing = true
+          yield changes
+        }
+      } catch (error) {
+        if (!(options.persistent ?? hasListing) || !canPass(error, hasListing, this.#renewsToken)) throw error
+        await sleep(persistentPauseMs(failures++), options.signal)
+      }
+    }
+  }
+
   async *#listings(path: string, after: string | undefined, signal?: AbortSignal): AsyncGenerator<Listing> {
     while (after !== undefined) {
       const page: Listing = await this.connection.json(
@@ -524,7 +552,7 @@ export class Reader {
   async *#wholeStream<T>(name: string, options: ReadOptions, isText: boolean): AsyncGenerator<Batch<T>, void> {
     for await (const batch of this.#batches<T>(name, options, isText)) {
       yield batch
-      if (batch.closeReason && !endsWithWill.has(batch) && !options.signal?.aborted) {
+      if (batch.closeReason && !endsWithWill.has(batch) && !endsQuietly(options)) {
         throw new WriterFailedError(`The writer of ${name} has failed or died, so the stream is incomplete.`)
       }
     }
@@ -532,7 +560,7 @@ export class Reader {
 
   async *#batches<T>(name: string, options: ReadOptions, isText: boolean): AsyncGenerator<Batch<T>, void> {
     const { from = "start", live = true, persistent = false } = options
-    if (options.signal?.aborted) return
+    if (endsQuietly(options)) return
     const reading = { name, isText, persistent, offset: offsetOf(from) }
     const { index, key } = from as { index?: number; key?: string }
     let first = index ?? Number(key?.split(":").at(-1) ?? 0)
@@ -546,7 +574,7 @@ export class Reader {
             first = 0
           }
           for await (const batch of live ? this.#live<T>(reading, signal) : this.#stored<T>(reading, { signal })) {
-            if (signal.aborted) return
+            signal.throwIfAborted()
             failures = 0
             hasContact = true
             if (batch.index !== undefined && batch.index < first) {
@@ -560,7 +588,7 @@ export class Reader {
           }
           return
         } catch (error) {
-          if (signal.aborted) return
+          if (endsQuietly(options)) return
           if (persistent && isLost(error, reading.offset)) lost = reading.offset
           else if (!persistent || !(isOvertaken(error) || canPass(error, hasContact, this.#renewsToken))) throw error
           const isMissing = error instanceof NotFoundError
@@ -570,7 +598,7 @@ export class Reader {
             first = 0
           }
           hasContact ||= isMissing
-          await sleep(Math.min(times.backoffMs * 2 ** failures++, times.tokenMs), signal)
+          await sleep(persistentPauseMs(failures++), signal)
           // If the token cannot list, the read polls.
           if (isMissing) await this.#created(name, signal).catch(noop)
         }
@@ -582,7 +610,7 @@ export class Reader {
 
   // Waits until a stream exists. Unlike a read of the stream, a live listing can wait without a rule.
   async #created(name: string, signal: AbortSignal): Promise<void> {
-    for await (const { streams } of this.follow(name, { shallow: true, signal })) {
+    for await (const { streams } of this.follow(name, { shallow: true, persistent: false, signal })) {
       if (streams.some((entry) => canonicalName(entry.name) === canonicalName(name))) return
     }
   }
@@ -685,6 +713,12 @@ export class Reader {
       connecting = connect((JSON.parse(control) as Control).streamCursor)
     }
   }
+}
+
+// Reports whether a live read was aborted. Any other read throws the reason, because its end means "complete".
+function endsQuietly({ live = true, signal }: ReadOptions): boolean {
+  if (!live) signal?.throwIfAborted()
+  return !!signal?.aborted
 }
 
 export function infoOf({ headers }: Reply): StreamInfo {

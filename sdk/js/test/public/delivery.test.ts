@@ -89,6 +89,28 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
     })
   }
 
+  for (const framework of Object.keys(frameworks) as (keyof typeof frameworks)[]) {
+    it(`${framework}: does not hold up the model or other tabs if it stops reading`, async () => {
+      const [id, gate, settings] = [unique(), deferred(), { leaseSeconds: 60 }]
+      const tokens = range(0, 200).map((i) => `${i}`.padEnd(1000))
+      const model = () => valuesOf(streamOf("a", gate.promise, ...tokens))
+      const asker = frameworks[framework](connect(), settings).ask(id, model)[Symbol.asyncIterator]()
+      assert.equal((await asker.next()).value, "a")
+      let joiner!: ReturnType<typeof collect<string>>
+      await until("the stored token", async () => {
+        joiner = collect(frameworks[framework](connect(), settings).resume(id))
+        let hasEnded = false
+        void joiner.ended.then(() => (hasEnded = true))
+        await until("the result of the resume", () => hasEnded || joiner.values.length)
+        return joiner.values.length
+      })
+      gate.resolve()
+      assert.equal(await joiner.ended, undefined)
+      assert.ok(joiner.values.join("") === `a${tokens.join("")}`)
+      assert.ok((await all({ [Symbol.asyncIterator]: () => asker })).join("") === tokens.join(""))
+    })
+  }
+
   for (const framework of ["resumable-stream", "assistant-ui", "Mastra"] as const) {
     it(`${framework}: another server resumes an answer with a new ID`, async () => {
       const [id, gate, nodes, settings] = [newId(), deferred(), gatedFetch(), { leaseSeconds: 60 }]

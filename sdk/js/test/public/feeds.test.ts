@@ -242,3 +242,70 @@ describe("a hidden tab", { timeout }, () => {
     })
   }
 })
+
+describe("a followed folder", { timeout }, () => {
+  for (const [persistent, survivors] of [
+    [undefined, 1],
+    [true, 2],
+    [false, 0],
+  ] as const) {
+    it(`outlasts an outage with persistent: ${persistent}`, async (t) => {
+      const folder = `${unique()}/`
+      const { reader, state, disconnect, signal } = device(t)
+      const follow = () => collect(reader.follow(folder, { signal, ...(persistent !== undefined && { persistent }) }))
+      const reads = [follow()]
+      await received(reads[0]!, 1)
+      disconnect()
+      reads.push(follow())
+      await mainstem.create(`${folder}new`)
+      for (const read of reads.slice(survivors)) assert.equal((await read.ended)?.name, "UnavailableError")
+      state.refused = 0
+      if (survivors) await until("failed reads", () => state.refused > 4 * urls.length)
+      state.isOffline = false
+      for (const { values } of reads.slice(0, survivors)) {
+        await until("the new stream", () => values.at(-1)?.streams.length)
+      }
+    })
+  }
+})
+
+describe("an aborted read", { timeout }, () => {
+  const reason = new Error("too late")
+
+  it("throws the reason unless it is live", async () => {
+    const [json, text] = [unique(), unique()]
+    await mainstem.appendAll(json, range(0, 3), { create: true })
+    await send(text, { method: "PUT", headers: plain, body: "a" })
+    const names = { messages: json, read: json, text, readBytes: text }
+    for (const [method, name] of Object.entries(names) as [keyof typeof names, string][]) {
+      for (const when of ["before", "during the request"]) {
+        for (const live of [false, true]) {
+          const end = new AbortController()
+          if (when === "before") end.abort(reason)
+          const reader = connect({ fetch: (...request) => (end.abort(reason), fetch(...request)) })
+          const read = collect<unknown>(reader[method](name, { live, signal: end.signal }))
+          assert.deepEqual([await read.ended, read.values], [live ? undefined : reason, []], `${method} ${when}`)
+        }
+      }
+    }
+  })
+
+  it("throws between two messages of a batch", async () => {
+    const name = unique()
+    await mainstem.appendAll(name, range(0, 3), { create: true })
+    const end = new AbortController()
+    const messages = mainstem.messages(name, { live: false, signal: end.signal })
+    assert.equal((await messages.next()).value, 0)
+    end.abort(reason)
+    await assert.rejects(messages.next(), reason)
+  })
+
+  it("throws while a persistent read waits for its stream", async (t) => {
+    const { reader, count } = device(t)
+    const end = new AbortController()
+    const read = collect(reader.messages(unique(), { live: false, persistent, signal: end.signal }))
+    await until("the wait", () => count("/v1/streams?"))
+    end.abort(reason)
+    assert.equal(await read.ended, reason)
+  })
+})

@@ -92,7 +92,11 @@ export class Listing {
     const prefix = this.#prefix
     const ifChanged = async (page: ChatListPage) => ((await hashOf(page)) === after ? undefined : page)
     const follow = async (signal: AbortSignal) => {
-      for await (const { streams } of this.#mainstem.follow(prefix, { withoutLabel: fileLabel, signal })) {
+      for await (const { streams } of this.#mainstem.follow(prefix, {
+        withoutLabel: fileLabel,
+        persistent: false,
+        signal,
+      })) {
         const page = await ifChanged(await this.#pageOf(streams))
         if (page) return page
       }

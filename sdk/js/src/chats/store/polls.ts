@@ -70,6 +70,8 @@ export class Polls {
             yield batch
             if (batch.closed) return
           }
+        } catch (error) {
+          if (!signal?.aborted) throw error // For the caller, each read is a live one.
         } finally {
           end.abort()
         }
