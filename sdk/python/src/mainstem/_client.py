@@ -612,6 +612,7 @@ class Mainstem:
         shallow: bool = False,
         labels: LabelFilter | None = None,
         without_label: str | None = None,
+        persistent: bool | None = None,
         timeout_seconds: float | None = None,
     ) -> AsyncGenerator[Folder, None]:
         """Yields a folder's full listing immediately, and again after each change.
@@ -625,9 +626,12 @@ class Mainstem:
 
         Args:
             shallow, labels, without_label: As in [`list`](#mainstemlist).
+            persistent: Whether the loop survives outages of any length, like a [persistent read](#persistent). By
+                default it does so once the first listing has arrived, so a wrong `url` still fails fast. Pass `True`
+                if your program can start during an outage. With `False`, it raises an error after `retry_seconds`.
             timeout_seconds: As in [`messages`](#mainstemmessages).
         """
-        source = _reader.folder_states(self._connection, _reader.list_path(prefix, shallow, labels, without_label))
+        source = _reader.follow(self._connection, _reader.list_path(prefix, shallow, labels, without_label), persistent)
         async with aclosing(_reader.in_time(source, timeout_seconds)) as folders:
             async for folder in folders:
                 yield folder

@@ -284,6 +284,22 @@ async def listings(connection: Connection, path: str, after: str | None = "") ->
         after = page.get("next")
 
 
+async def follow(connection: Connection, path: str, persistent: bool | None) -> AsyncGenerator[Folder, None]:
+    """Returns the states of a folder. Each connection begins with a listing, so an outage loses no change."""
+    pause, has_listing = _times.BACKOFF_SECONDS, False
+    while True:
+        try:
+            async with aclosing(folder_states(connection, path)) as folders:
+                async for folder in folders:
+                    pause, has_listing = _times.BACKOFF_SECONDS, True
+                    yield folder
+        except MainstemError as error:
+            if not ((has_listing if persistent is None else persistent) and _can_pass(error, connection, has_listing)):
+                raise
+        await asyncio.sleep(pause)
+        pause = min(2 * pause, _times.BACKOFF_SECONDS_MAX)
+
+
 async def folder_states(connection: Connection, path: str) -> AsyncGenerator[Folder, None]:
     streams: dict[str, StreamEntry] = {}
     folders: set[str] = set()

@@ -155,3 +155,28 @@ async def test_persistent_read_reports_the_errors_that_would_remain(
     await client.aclose()
     with pytest.raises(mainstem.UnavailableError, match="closed"):
         await read
+
+
+@pytest.mark.parametrize("persistent", [None, True, False])
+async def test_follow_outlasts_outages(connect: Connect, proxy: Proxy, name: str, persistent: bool | None) -> None:
+    client, folders = connect(), []
+
+    def follow() -> asyncio.Task[Any]:
+        source = connect(proxy.url, retry_seconds=0).follow(f"{name}/", persistent=persistent)
+        return asyncio.create_task(collect(source, folders))
+
+    early = follow()
+    await received(early, folders, 1)
+    proxy.handle, requests = proxy.drop, len(proxy.requests)
+    for request in proxy.requests:
+        if request.transport:
+            request.transport.close()
+    late = follow()
+    await client.create(f"{name}/new")
+    await until(lambda: (early.done() and late.done()) or len(proxy.requests) > requests + 12)
+    proxy.handle = proxy.forward
+    survivors = {None: [early], True: [early, late], False: []}[persistent]
+    await until(lambda: sum(len(folder.streams) for folder in folders) == len(survivors))
+    for read in early, late:
+        assert read.cancel() if read in survivors else isinstance(read.exception(), mainstem.MainstemError)
+    await asyncio.wait([early, late])

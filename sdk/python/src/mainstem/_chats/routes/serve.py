@@ -127,7 +127,7 @@ async def _list(mainstem: Mainstem, options: Options, folder: str, request: Requ
     after, _, marks = request.query.get("after", "").partition(".")
 
     async def follow() -> ChatList | None:
-        async with aclosing(lister.pages()) as pages:
+        async with aclosing(lister.pages(persistent=False)) as pages:
             async for page in pages:
                 if _view_of(page)["position"] != after:
                     return page

@@ -46,10 +46,11 @@ class Lister:
         streams = self._mainstem.list(self._prefix, without_label=FILE_LABEL)
         return await self._page_of([stream async for stream in streams])
 
-    async def pages(self) -> AsyncGenerator[ChatList, None]:
+    async def pages(self, persistent: bool | None = None) -> AsyncGenerator[ChatList, None]:
         """Returns the page at first and after each change."""
         last = None
-        async with aclosing(self._mainstem.follow(self._prefix, without_label=FILE_LABEL)) as folders:
+        source = self._mainstem.follow(self._prefix, without_label=FILE_LABEL, persistent=persistent)
+        async with aclosing(source) as folders:
             async for folder in folders:
                 page = await self._page_of(folder.streams)
                 if page != last:
