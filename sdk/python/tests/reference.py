@@ -34,8 +34,8 @@ TYPES = {
     "mainstem._chats.attempts.runs.AsyncChats": "Chats",
     "mainstem._chats.run.model_call.Model": "Callable[[ModelRun], Iterable | AsyncIterable]",
     "mainstem._writer.WriterContext": "AsyncContextManager[Writer]",
-    "mainstem.asgi._middleware.App": "ASGIApp",
-    "mainstem.asgi._middleware.Scope": "ASGIScope",
+    "mainstem.asgi._response.App": "ASGIApp",
+    "mainstem.asgi._response.Scope": "ASGIScope",
 }
 
 

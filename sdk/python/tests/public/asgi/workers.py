@@ -77,11 +77,11 @@ def chat_app(model: Model) -> Starlette:
 class Worker(uvicorn.Server):
     """Uvicorn in the event loop of the test."""
 
-    def __init__(self, app: Any) -> None:
+    def __init__(self, app: Any, listener: socket.socket | None = None) -> None:
         # On a slow machine, a request could meet the end of an idle connection.
         options = {"log_config": None, "access_log": False, "timeout_keep_alive": 3600}
         super().__init__(uvicorn.Config(app, lifespan="off", ws="none", **options))
-        self.socket = socket.create_server(("127.0.0.1", 0))
+        self.socket = listener or socket.create_server(("127.0.0.1", 0))
         # asyncio sets this option only if it has created the socket. Without it, an event can wait 40 ms for an ACK.
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.url = f"http://127.0.0.1:{self.socket.getsockname()[1]}"
