@@ -7,14 +7,13 @@ import (
 	"time"
 
 	"mainstem/cluster/clustertest"
+	"mainstem/test/tiers"
 )
 
 // Raft waits up to ten seconds between two attempts to reach a member. A member that returns must
 // not wait that long.
 func TestAReturningMemberReceivesEntriesAtOnce(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.Of(t, 3, options())
 		away := c.Follower().ID

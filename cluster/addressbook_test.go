@@ -11,6 +11,7 @@ import (
 
 	"mainstem/cluster"
 	"mainstem/cluster/clustertest"
+	"mainstem/test/tiers"
 )
 
 func TestFalseGossipDoesNotDisconnectMembers(t *testing.T) {
@@ -120,9 +121,7 @@ func TestMembersTakeOverAddressesOfEachOther(t *testing.T) {
 }
 
 func TestTheAddressOfAStoppedMemberIsAvailable(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for name, takeOver := range map[string]func(*movable){
 		"to a member": func(c *movable) { c.move(map[string]string{"n2": "n1"}, "n3") },
 		"to a new node": func(c *movable) {
@@ -163,9 +162,7 @@ func TestTheAddressOfAStoppedMemberIsAvailable(t *testing.T) {
 }
 
 func TestANewNodeCannotAdvertiseTheAddressOfARunningMember(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for _, owner := range []string{"n1", "n2", "n3"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newMovable(t)

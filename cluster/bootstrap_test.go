@@ -12,6 +12,7 @@ import (
 	"mainstem/cluster"
 	"mainstem/cluster/clustertest"
 	"mainstem/cluster/consensus"
+	"mainstem/test/tiers"
 )
 
 // oneCluster returns the cluster ID. It fails the test unless all running nodes belong to the same
@@ -66,9 +67,7 @@ func TestNewNodesCreateOneCluster(t *testing.T) {
 }
 
 func TestAdditionalNewNodesJoin(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for seed := range uint64(6) {
 		synctest.Test(t, func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 2))
@@ -137,9 +136,7 @@ func TestANodeWithJoinAddressesCreatesNoClusterAlone(t *testing.T) {
 }
 
 func TestBootstrapContinuesAfterACrash(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for _, pause := range []time.Duration{0, time.Millisecond, 100 * time.Millisecond, 400 * time.Millisecond,
 		time.Second} {
 		t.Run(pause.String(), func(t *testing.T) {
@@ -225,9 +222,7 @@ func TestADataDirectoryBelongsToOneNodeID(t *testing.T) {
 }
 
 func TestAVoterWithoutItsDataReturnsAsNonVoter(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	synctest.Test(t, func(t *testing.T) {
 		o := options()
 		o.Config = func(_ string, cfg *cluster.Config) { cfg.StabilizationTime = 30 * time.Second }

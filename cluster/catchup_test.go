@@ -12,6 +12,7 @@ import (
 	"mainstem/cluster"
 	"mainstem/cluster/clustertest"
 	"mainstem/cluster/consensus"
+	"mainstem/test/tiers"
 )
 
 // slowMachine needs one second for each entry with the data "slow".
@@ -41,9 +42,7 @@ func withSlowNode(t *testing.T) *clustertest.Cluster {
 
 // The node misses few entries, but needs a long time for them.
 func TestANodeIsReadyOnlyWhenItHasCaughtUp(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	join := func(c *clustertest.Cluster) { c.Start("slow", 1, "n1") }
 	for name, r := range map[string]struct {
 		leave, comeBack func(*clustertest.Cluster)

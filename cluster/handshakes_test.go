@@ -7,14 +7,13 @@ import (
 
 	"mainstem/cluster/clustertest"
 	"mainstem/cluster/peer/peertls"
+	"mainstem/test/tiers"
 )
 
 // The test opens 2,000 connections per second to every node and finishes no handshake. Half of the
 // connections begin with TLS. A node that starts in the meantime must reach the others.
 func TestUnfinishedHandshakesDoNotBlockOtherNodes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for _, mode := range []peertls.Mode{peertls.Off, peertls.Required} {
 		t.Run(string(mode), func(t *testing.T) {
 			s := newSecured(t)

@@ -12,6 +12,7 @@ import (
 	"mainstem/cluster"
 	"mainstem/cluster/clustertest"
 	"mainstem/cluster/peer"
+	"mainstem/test/tiers"
 )
 
 // joinKeys returns a key for each token. The first is used and all are accepted.
@@ -24,9 +25,7 @@ func joinKeys(tokens ...string) peer.JoinKeys {
 }
 
 func TestOnlyNodesWithTheJoinTokenBecomeMembers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for name, keys := range map[string]peer.JoinKeys{"no token": nil, "another token": joinKeys("b")} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

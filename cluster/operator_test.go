@@ -12,6 +12,7 @@ import (
 
 	"mainstem/cluster"
 	"mainstem/cluster/clustertest"
+	"mainstem/test/tiers"
 )
 
 func wantSummary(t *testing.T, m *clustertest.Member, level cluster.Severity, parts ...string) cluster.Summary {
@@ -123,9 +124,7 @@ func TestTransferNamesTheUnreachableTarget(t *testing.T) {
 }
 
 func TestOutagesAreLoggedOncePerMinute(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	synctest.Test(t, func(t *testing.T) {
 		var log warnings
 		o := options()
@@ -166,9 +165,7 @@ func TestNodesWithoutBootstrapExpectWarn(t *testing.T) {
 }
 
 func TestAllMembersReportADuplicateNodeID(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	synctest.Test(t, func(t *testing.T) {
 		o := options()
 		o.Config = func(id string, cfg *cluster.Config) {

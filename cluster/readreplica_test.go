@@ -11,6 +11,7 @@ import (
 	"mainstem/cluster"
 	"mainstem/cluster/clustertest"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // withReadReplicas makes read replicas of the nodes whose IDs begin with "a", which is before "n1".
@@ -160,9 +161,7 @@ func TestAMemberKeepsItsRole(t *testing.T) {
 }
 
 func TestAnAbsentReadReplicaDoesNotHoldBackTheFeatureLevel(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	synctest.Test(t, func(t *testing.T) {
 		const next = stream.FeatureLevel + 1
 		o := withLevels(map[string]byte{"n1": next})

@@ -8,12 +8,11 @@ import (
 
 	"mainstem/cluster"
 	"mainstem/cluster/clustertest"
+	"mainstem/test/tiers"
 )
 
 func TestEachChangeOfReachabilityIsLoggedOnce(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	synctest.Test(t, func(t *testing.T) {
 		var log warnings
 		o := options()

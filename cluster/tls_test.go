@@ -17,6 +17,7 @@ import (
 	"mainstem/cluster/peer/peertls"
 	"mainstem/stream"
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // secured provides nodes with certificates.
@@ -68,9 +69,7 @@ func (s *secured) all(mode peertls.Mode) {
 }
 
 func TestARollingRestartEnablesAndDisablesTLS(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	s := newSecured(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.Of(t, 3, s.options())
@@ -126,9 +125,7 @@ func TestNewNodesCreateAndJoinAClusterWithTLS(t *testing.T) {
 }
 
 func TestANodeWithoutAValidCertificateDoesNotJoin(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for name, c := range map[string]struct {
 		mode peertls.Mode
 		name string

@@ -18,6 +18,7 @@ import (
 	"mainstem/storage"
 	"mainstem/stream"
 	"mainstem/stream/subs"
+	"mainstem/test/tiers"
 )
 
 // bound is the work that the comment of a command permits, in addition to the globals and the size of the
@@ -272,9 +273,7 @@ func allBounds() map[string]bound {
 }
 
 func TestCommandsStayWithinTheirBounds(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for seed := range uint64(2) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { checkBounds(t, newLargeState(t, seed)) })
 	}

@@ -15,6 +15,7 @@ import (
 	"mainstem/fsm"
 	"mainstem/storage"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // checksumNode is a node that keeps a view of its database at each ChecksumRange and computes the
@@ -71,9 +72,7 @@ func checksumLog(t *testing.T, seed uint64) (logs []*raft.Log, marks []uint64) {
 }
 
 func TestChecksumsDoNotDependOnCommitGrouping(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for seed := range uint64(6) {
 		logs, marks := checksumLog(t, seed)
 		one := newChecksumNode(t, vfs.NewMem())

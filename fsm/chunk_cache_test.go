@@ -10,6 +10,7 @@ import (
 
 	"mainstem/fsm"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 const keptLimit = 100_000
@@ -106,9 +107,7 @@ func TestCachedChunksEndWithTheirStream(t *testing.T) {
 // Several readers read several streams repeatedly. All data must be correct, also if the cache is
 // too small.
 func TestChunkCacheIsLimited(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for _, most := range []int64{-1, 50_000, 250_000, 1 << 30} {
 		n := openNode(t, vfs.NewMem(), fsm.Config{ChunkCacheBytes: most})
 		want := map[stream.Name]string{}

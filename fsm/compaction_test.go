@@ -14,6 +14,7 @@ import (
 
 	"mainstem/storage"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 var createCompacted = stream.Create{Name: "s", ContentType: "application/json", Compact: true}
@@ -178,9 +179,7 @@ func TestAFirstReadUsesAReplicaThatIsBehind(t *testing.T) {
 }
 
 func TestCompactionWorksInBoundedSteps(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	n := newNode(t)
 	n.must(createCompacted)
 	changes := make([]string, 1024)
@@ -234,9 +233,7 @@ func TestLimitsCountOnlyWhatCompactionKeeps(t *testing.T) {
 }
 
 func TestHidingARowDoesNotCopyIt(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	n := newNode(t)
 	n.must(createCompacted)
 	for key := range 1000 { // Small rows separate the blocks of the index from those of the large rows.
@@ -318,9 +315,7 @@ func (m *compactionModel) readChunk() {
 }
 
 func TestReadersAndReplicasAgreeUnderRandomCompaction(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for seed := range uint64(10) {
 		m := compactionModel{node: newNode(t), random: rand.New(rand.NewPCG(seed, 0)), want: newStateReader("s"),
 			forks: map[stream.Name]string{}}

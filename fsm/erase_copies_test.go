@@ -12,6 +12,7 @@ import (
 
 	"mainstem/fsm"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // eraseAll deletes and erases a stream like a request. It returns the number of further steps.
@@ -166,9 +167,7 @@ func TestManyCopiesAreErasedInStepsThatSurviveARestart(t *testing.T) {
 
 // Each stream writes its own letter, so the test knows the origin of each byte.
 func TestRandomForksReturnNoErasedByteOnAnyReplica(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for seed := range uint64(6) {
 		random := rand.New(rand.NewPCG(seed, 7))
 		n, erased := newNode(t), ""

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // folderUsageByDefinition adds up the streams and producers of a folder.
@@ -30,9 +31,7 @@ func (n *node) folderUsageByDefinition(folder stream.Name) (u stream.Usage) {
 }
 
 func TestUsageOfFoldersFollowsAllChanges(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	n, g := newNode(t), rand.New(rand.NewPCG(3, 4))
 	names := []stream.Name{"u", "u/a", "u/a/", "u/a/1", "u/a/2", "u/a/x/1", "u/a-b/1", "u/ab/1", "u//1"}
 	folders := []stream.Name{"u", "u/a", "u/a/x", "u/ab", "u/", "u/none"}

@@ -8,6 +8,7 @@ import (
 
 	"mainstem/stream"
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // applyAt applies commands as one entry with a feature level.
@@ -91,9 +92,7 @@ func TestALargeSubOffsetNeedsItsBytesInTheCommand(t *testing.T) {
 
 // The log of version 0.1.0 can contain such an entry.
 func TestAnOldEntryWithManyLargeCopiesIsAppliedInParts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	const size, count = 1 << 20, 80
 	n := newNodeWithMemory(t)
 	n.must(create("source", strings.Repeat("x", size)))

@@ -19,6 +19,7 @@ import (
 	"mainstem/fsm"
 	"mainstem/stream"
 	"mainstem/stream/subs"
+	"mainstem/test/tiers"
 )
 
 const modelLease = 3 * time.Second
@@ -60,7 +61,7 @@ type modelBatch struct {
 
 func TestAGroupFollowsItsModel(t *testing.T) {
 	seeds, seen := uint64(6), map[string]int{}
-	if testing.Short() {
+	if !tiers.Includes(tiers.CI) {
 		seeds = 1
 	}
 	for seed := range seeds {

@@ -12,6 +12,7 @@ import (
 
 	"mainstem/fsm"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // view returns everything that a client can see of a node.
@@ -36,9 +37,7 @@ func (n *node) view() []string {
 }
 
 func TestBatchingDoesNotChangeResults(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for seed := range uint64(8) {
 		commands, times := script(t, seed, 60)
 
@@ -74,9 +73,7 @@ func TestBatchingDoesNotChangeResults(t *testing.T) {
 // Raft passes different groups of entries on each replica, and the database flushes at different
 // times. The stored bytes must be equal.
 func TestCommitGroupingDoesNotChangeTheDatabase(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for seed := range uint64(8) {
 		commands, times := script(t, seed, 60)
 		logs := []*raft.Log{entry(1, epoch, stream.OpenSession{})} // allocates number 1

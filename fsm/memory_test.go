@@ -11,13 +11,12 @@ import (
 	"mainstem/fsm"
 	"mainstem/storage"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // A stream that is not used takes memory only while it is among the most recently used ones.
 func TestMemoryOfIdleStreams(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	const streams, anEntry = 20_000, 500
 	for name, test := range map[string]struct{ cached, most int }{
 		"used lately":  {2 * streams, 1000},

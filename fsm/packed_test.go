@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 func withPackedBodies(commands []stream.Command) []stream.Command {
@@ -29,9 +30,7 @@ func withPackedBodies(commands []stream.Command) []stream.Command {
 
 // The machine unpacks a body only for forks, compaction, live readers and copies to the database.
 func TestPackedAppendsHaveTheEffectsOfPlainOnes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for seed := range uint64(8) {
 		commands, times := script(t, seed, 60)
 		commands[0] = append(commands[0], createCompacted, create("source", ""), add("source", "abc"), add("source", "defg"))

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // family is a stream and its forks. The model has all their appends, whatever the node has freed, compacted or archived.
@@ -147,9 +148,7 @@ func (f *family) check() {
 
 // A family begins at a released feature level or at the current one, and is upgraded after a third of its changes.
 func TestForksKeepTheirDataThroughCompactionTheTierAndAnUpgrade(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	const steps = 60
 	levels, loaded := []byte{levelBeforeBounds, stream.PositionsFeatureLevel, stream.FeatureLevel}, 0
 	for seed := range uint64(12) {

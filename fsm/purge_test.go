@@ -18,6 +18,7 @@ import (
 	"mainstem/fsm"
 	"mainstem/storage"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // holds reports whether any file below dir contains data.
@@ -224,9 +225,7 @@ func (n *node) erasable(count int) (erases []stream.Command) {
 }
 
 func TestTheMemoryOfAnEraseDoesNotDependOnEarlierErases(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	allocated := func(count int) uint64 {
 		n := openLargeNode(t, storage.Config{FS: vfs.NewMem()}, fsm.Config{})
 		erases := n.erasable(count)
@@ -257,9 +256,7 @@ func TestAnEraseDoesNotWakeOtherReaders(t *testing.T) {
 }
 
 func TestErasesShareCompactions(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	var jobs atomic.Int64
 	fs := vfs.NewMem()
 	n := openLargeNode(t, storage.Config{FS: fs, CountJob: func(n int) { jobs.Add(int64(max(n, 0))) }},
@@ -295,9 +292,7 @@ func TestARoundChangesNoVisibleKey(t *testing.T) {
 }
 
 func TestStateKeepsTheLastPurges(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	n := openNode(t, vfs.NewMem(), fsm.Config{})
 	for range stream.PurgesMax + 2 {
 		n.must(stream.Purge{})

@@ -13,14 +13,13 @@ import (
 
 	"mainstem/fsm"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // After a power cut, the database has the state of the last flush. Raft then repeats later entries,
 // and possibly earlier ones. No entry may be lost or applied twice.
 func TestReplayAfterAPowerCutRestoresTheDatabase(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	commands, times := script(t, 11, 40)
 	var logs []*raft.Log
 	for i := range commands {

@@ -16,6 +16,7 @@ import (
 	"mainstem/fsm"
 	"mainstem/storage"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // listedAppend is an append in the model. Its number counts from the start of the stream.
@@ -267,9 +268,7 @@ func (m *positionModel) wantChunk(c stream.Chunk, list []listedAppend, skipped u
 }
 
 func TestPositionsAndPagesAgreeWithAList(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	seen := map[string]int{}
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -337,9 +336,7 @@ func (m *positionModel) compareWithReplica() {
 
 // Messages of very different sizes and bursts of appends must not make a search long.
 func TestASearchReadsFewRecords(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	const records = 20_000
 	for name, tt := range map[string]struct {
 		size       func(g *rand.Rand, i int) int

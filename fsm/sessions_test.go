@@ -10,6 +10,7 @@ import (
 
 	"mainstem/storage"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // replica is a machine without Raft.
@@ -185,9 +186,7 @@ func TestSessionsAreLimited(t *testing.T) {
 
 // The test uses sequence numbers in any order, and invalid values of AnsweredBelow.
 func TestSessionsSurviveARestart(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for seed := range uint64(6) {
 		g := rand.New(rand.NewPCG(seed, 5))
 		r := newReplica(t)

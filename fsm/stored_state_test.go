@@ -9,6 +9,7 @@ import (
 
 	"mainstem/fsm"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // stored returns a checksum of the stored state of a stream.
@@ -81,9 +82,7 @@ func TestAppendWritesNoStreamState(t *testing.T) {
 
 // A machine with empty caches must return the same results as one with filled caches.
 func TestStoredStatesEqualCachedStates(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for seed := range uint64(6) {
 		commands, times := script(t, seed, 60)
 		n, uncached := newNode(t), openNode(t, vfs.NewMem(), fsm.Config{CachedStreams: 1})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // Between a commit and its publication, the cache contains states whose data the database has
@@ -229,9 +230,7 @@ func TestCacheNeverReturnsReplacedStates(t *testing.T) {
 
 // Data that does not fit into the cache can still be read.
 func TestStreamCacheIsLimited(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	const bytes = cacheShards * 20_000
 	r := newReplica(t)
 	r.machine.cache = newStreamCache(r.engine, 100, bytes)

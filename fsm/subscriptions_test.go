@@ -15,6 +15,7 @@ import (
 	"mainstem/stream"
 	"mainstem/stream/subs"
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 var subscribedNames = []stream.Name{"e/a", "e/b", "e/c/d", "f/a", "g", "w/1", "w/2"}
@@ -199,9 +200,7 @@ func (n *node) checkCounts() (pending int) {
 // The same log is applied in groups of different sizes, with small caches, and with restarts. The
 // subscriptions of the first entries have no queue.
 func TestSubscriptionsDoNotDependOnCommitGrouping(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for seed := range uint64(6) {
 		one, passes := newNode(t), 0
 		g := &generator{Rand: rand.New(rand.NewPCG(seed, 9)), n: one, ids: 5 + 25*int(seed%2)}
@@ -497,9 +496,7 @@ func unrelatedSubscriptions(t testing.TB, count int) (apply func()) {
 // The test compares the number of allocations. It only logs the times, because they depend on the
 // load of the machine.
 func TestSubscriptionsOfOtherStreamsDoNotSlowAppends(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	if harness.Race {
 		t.Skip("in race builds, Pebble clones every key during randomly chosen flushes")
 	}

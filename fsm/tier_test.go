@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // tierModel applies the same commands to a node that archives data and to one that does not.
@@ -159,9 +160,7 @@ func (m *tierModel) wantState(objects, archived uint64) {
 }
 
 func TestReadersAndReplicasAgreeUnderRandomArchiving(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	loaded, retries := 0, 0
 	for seed := range uint64(12) {
 		m := newTierModel(t, seed)

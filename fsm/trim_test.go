@@ -15,6 +15,7 @@ import (
 	"mainstem/fsm"
 	"mainstem/storage"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 func offsetAt(incarnation, pos uint64) *stream.Offset {
@@ -118,9 +119,7 @@ func TestTrimKeepsInheritedData(t *testing.T) {
 }
 
 func TestSweepAppliesRetention(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	sweeping(t, func(t *testing.T, l *leader) {
 		byAge, bySize := create("age", ""), create("size", "")
 		byAge.Retention, bySize.Retention = stream.Retention{Age: 10}, stream.Retention{Bytes: 25}
@@ -156,9 +155,7 @@ func TestSweepAppliesRetention(t *testing.T) {
 
 // One large append remains complete and does not cause repeated commands.
 func TestRetentionRemovesCompleteAppends(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	sweeping(t, func(t *testing.T, l *leader) {
 		c := create("s", strings.Repeat("a", 1000))
 		c.Retention.Bytes = 10

@@ -11,6 +11,7 @@ import (
 	"mainstem/fsm"
 	"mainstem/storage"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // sharedRecord creates the stream s with one record of three appends, and returns their ends.
@@ -162,9 +163,7 @@ func TestLeftoversOfEarlierLevelsAreCleared(t *testing.T) {
 }
 
 func TestLeftoversOfALargeEntryAreCleared(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	n := newNode(t)
 	var trims []stream.Command
 	for _, size := range []int{64 << 20, 1} {

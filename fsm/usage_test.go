@@ -15,6 +15,7 @@ import (
 	"mainstem/fsm"
 	"mainstem/stream"
 	"mainstem/stream/subs"
+	"mainstem/test/tiers"
 )
 
 // entryOfLevel returns a log entry as a leader writes it if the members support a feature level.
@@ -125,9 +126,7 @@ func (n *node) recount() (u stream.Usage, deletes []stream.Command) {
 // Commands change the state before and behind the census. One replica commits each entry and restarts after
 // it, and the other one commits all entries together.
 func TestStateOfAnOldDatabaseIsCounted(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	g := rand.New(rand.NewPCG(1, 2))
 	logs := []*raft.Log{entryOfLevel(1, stream.BoundsFeatureLevel-1, stream.CountLimits{}, crowd()...)}
 	for i := range uint64(12) {
@@ -177,9 +176,7 @@ func TestStateOfAnOldDatabaseIsCounted(t *testing.T) {
 }
 
 func TestSweepCompletesTheCensusOfAnIdleCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	n := newNode(t)
 	n.apply(crowd()...)
 	n.applyCounted(stream.OpenSession{})

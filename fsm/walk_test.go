@@ -13,6 +13,7 @@ import (
 	"mainstem/fsm"
 	"mainstem/storage"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // exportedRanges is a storage.ExportTarget.
@@ -125,9 +126,7 @@ func (n *node) restart(database storage.Config) *node {
 
 // One replica walks and restarts at random times, so it has other notes than the second one.
 func TestWalksShowWhatTheRecordsHave(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for seed := range uint64(12) {
 		// The smallest cache has room for two active streams.
 		database := storage.Config{Dir: "db", FS: vfs.NewMem(), CacheBytes: []int64{1 << 10, 1 << 20}[seed%2], MemTableBytes: 1 << 20}
@@ -158,9 +157,7 @@ func TestWalksShowWhatTheRecordsHave(t *testing.T) {
 }
 
 func TestWalksReadNoData(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	const streams, appends, appendBytes, bytesPerStreamMax = 600, 3, 3000, 200
 	fill := func(n *node, closes bool) {
 		g := rand.NewChaCha8([32]byte{})

@@ -17,6 +17,7 @@ import (
 
 	"mainstem/fsm"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // follow is like Watch, but stops at the end of the test.
@@ -29,9 +30,7 @@ func (n *node) follow(name stream.Name) func(stream.From, int) (stream.Chunk, <-
 // Two machines apply the same log. One has watchers, and caches of different sizes. Their reads
 // must return the same results.
 func TestCacheAndDatabaseReturnTheSameData(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for _, bytes := range []int64{0, 64 * 6000, 64 * 1500} {
 		shared := 0
 		for seed := range uint64(8) {

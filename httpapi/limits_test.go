@@ -14,6 +14,7 @@ import (
 	"mainstem/auth"
 	"mainstem/httpapi"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // blockedConsensus blocks each command until the test releases it.
@@ -132,9 +133,7 @@ func (anonymousAuthenticator) Revision() uint64 { return 0 }
 
 // The client that was inactive for longest is removed first.
 func TestTheNumberOfLimitedClientsIsBounded(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	n := newNode(t)
 	now := time.Unix(1_900_000_000, 0)
 	n.now = func() time.Time { return now }

@@ -13,12 +13,11 @@ import (
 	"mainstem/auth"
 	"mainstem/httpapi"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 func TestStreamsOfOtherUsersDoNotAffectAListing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	authenticator, login := loginProvider(t)
 	n := newNode(t)
 	n.apply(true, create("users/4", text, ""), create("users/4/a", text, "x"))

@@ -13,6 +13,7 @@ import (
 
 	"mainstem/httpapi"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 type page struct {
@@ -135,9 +136,7 @@ func TestListingContainsOnlyReadableStreams(t *testing.T) {
 
 // Behind a wildcard, streams that the client cannot read are scanned too, so a page may be empty.
 func TestListingScansALimitedNumberOfStreams(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	n := newNode(t)
 	for i := range 10_005 {
 		n.apply(true, create(stream.Name(fmt.Sprintf("a/%05d", i)), text, ""))
@@ -293,9 +292,7 @@ func TestListingReturnsEachFolderOnce(t *testing.T) {
 }
 
 func TestListingHidesFoldersAndSourcesWithoutPermission(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	n := newNode(t)
 	commands := []stream.Command{create("hidden/1", "text/plain", "")}
 	for i := range 10_010 { // more than one request reads

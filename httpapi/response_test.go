@@ -15,14 +15,13 @@ import (
 
 	"mainstem/httpapi"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // With HTTP/2, only the stream of the slow reader ends. The connection stays open for other
 // requests.
 func TestSlowReadersAreDisconnectedOverTLS(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for proto, http2 := range map[string]bool{"HTTP/1.1": false, "HTTP/2.0": true} {
 		t.Run(proto, func(t *testing.T) {
 			n := newNode(t)

@@ -16,6 +16,7 @@ import (
 
 	"mainstem/httpapi"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 func TestNamesAreLiteral(t *testing.T) {
@@ -291,9 +292,7 @@ func TestTheSizeOfBodiesIsLimited(t *testing.T) {
 // The test sends bodies with and without Content-Length through a real connection and reads them
 // back.
 func TestBodiesOfAllLengthsAreStored(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	n := newNode(t)
 	web := httptest.NewServer(n.serve(httpapi.Config{}))
 	defer web.Close()

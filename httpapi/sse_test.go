@@ -16,6 +16,7 @@ import (
 
 	"mainstem/httpapi"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // sseEvent is an event of an event stream.
@@ -347,9 +348,7 @@ func testSSEEndsWhenTheStreamIsDeleted(t *testing.T, newNode newNodeFunc) {
 // A text is appended in pieces that end within characters. Each event must be valid UTF-8, and no
 // data may be missing.
 func TestSSEDoesNotSplitCharacters(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	withAllEventWriters(t, testSSEDoesNotSplitCharacters)
 }
 

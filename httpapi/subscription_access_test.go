@@ -13,6 +13,7 @@ import (
 
 	"mainstem/auth"
 	"mainstem/httpapi"
+	"mainstem/test/tiers"
 )
 
 func TestSubscriptionPermissions(t *testing.T) {
@@ -50,9 +51,7 @@ func TestSubscriptionPermissions(t *testing.T) {
 }
 
 func TestSubscriptionsNeedPermissionsForAllTheirStreams(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	const (
 		wide       = `{"type":"webhook","pattern":"**","webhook":{"url":"https://h.example/x"}}`
 		rooms      = `{"type":"webhook","pattern":"room/*","webhook":{"url":"https://h.example/x"}}`

@@ -13,6 +13,7 @@ import (
 
 	"mainstem/httpapi"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // textTier has the archived data of one stream.
@@ -131,9 +132,7 @@ func TestAHangingLoadOfALargeAppendIsEndedToFreeMemory(t *testing.T) {
 }
 
 func TestAForkWithArchivedBytesMustFitIntoTheLog(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	n, store := newNode(t), &textTier{data: strings.Repeat("x", 32<<20)}
 	store.archive(n, n.apply(true, create("s", text, store.data)))
 	do(n.serve(httpapi.Config{Tier: store}), http.MethodPut, "/v1/stream/f", "body",

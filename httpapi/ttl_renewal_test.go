@@ -12,6 +12,7 @@ import (
 
 	"mainstem/httpapi"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 func TestWhichRequestsRenewTheTTL(t *testing.T) { withAllEventWriters(t, testWhichRequestsRenewTheTTL) }
@@ -193,9 +194,7 @@ func TestFailedRenewalsAreRepeated(t *testing.T) {
 // 20 readers wait for data that never arrives. One TTL is shorter than TTLRenewalInterval and one
 // is longer.
 func TestLiveReadsRenewTheTTL(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	withAllEventWriters(t, testLiveReadsRenewTheTTL)
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"mainstem/stream"
 	"mainstem/stream/subs"
+	"mainstem/test/tiers"
 )
 
 // inputs generates request fields with lengths and numbers at their limits, some of them above.
@@ -167,9 +168,7 @@ func (in inputs) subscription(token string) (method, target, body string, header
 // TestRequestsAtTheLimitsMakeValidCommands sends requests with random values at the limits. The
 // node of these tests fails if a command is invalid, and the server then responds with 503.
 func TestRequestsAtTheLimitsMakeValidCommands(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	n, s, token, _, _ := newClaimedSubscription(t)
 	in := inputs{rand.New(rand.NewPCG(1, 2))}
 	for range 3000 {

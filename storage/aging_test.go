@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // chats creates streams with one record, and erases them.
@@ -45,9 +46,7 @@ func (c *chats) erase(t *testing.T, i int) (incarnation uint64) {
 }
 
 func TestTheNumberOfTablesDoesNotGrowWithTheErases(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for name, victim := range map[string]func(live int) int{
 		"oldest": func(int) int { return 0 },
 		"newest": func(live int) int { return live - 1 },
@@ -132,9 +131,7 @@ func TestSlicesAndRunsFollowTheLastLevel(t *testing.T) {
 }
 
 func TestTheOtherFilesOfPebbleDoNotGrow(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	fs := vfs.NewMem()
 	c := chats{Engine: must1[*Engine](t)(Open(testConfig(fs)))}
 	defer func() { c.Close() }()

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"mainstem/test/tiers"
 )
 
 // appendAndFlush appends value count times to each incarnation, flushes, and waits for the compactions.
@@ -36,9 +38,7 @@ func appendAndFlush(t *testing.T, e *Engine, count int, value []byte, incarnatio
 
 // Without tables of their own, these streams need 3.1 bytes, and the number grows with the data.
 func TestTheDataOfBusyStreamsIsRewrittenAtMostOnce(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	fs := &weighingFS{FS: vfs.NewMem()}
 	e := openWithMemTables(t, fs, defaultMemTableBytes)
 	value := slices.Concat(noise(8<<10), make([]byte, 56<<10)) // The zeros save memory.

@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // noise returns the same incompressible bytes each time.
@@ -96,9 +97,7 @@ func TestCommitNeedsNoFsyncAndFlushFewBytes(t *testing.T) {
 // A flush must create tables with few streams each, so that a compaction does not rewrite the data
 // of all streams.
 func TestFlushCreatesTablesWithFewStreams(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	e := openWithMemTables(t, vfs.NewMem(), defaultMemTableBytes)
 	const streams, flushes = 8, 6
 	value, seen := noise(64<<10), map[string]bool{}
@@ -158,9 +157,7 @@ func TestMemTablesAreSmall(t *testing.T) {
 // Large appends to streams that are not busy are written by one flush and by about one compaction, in addition to
 // the Raft log.
 func TestCompactionsRewriteLargeAppendsAboutOnce(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	fs := &weighingFS{FS: vfs.NewMem()}
 	e := openWithMemTables(t, fs, defaultMemTableBytes)
 	const streams, commits, commitsPerFlush = 8, 700, 14

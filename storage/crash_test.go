@@ -12,6 +12,7 @@ import (
 
 	"mainstem/internal/durable"
 	"mainstem/internal/faultfs"
+	"mainstem/test/tiers"
 )
 
 // history commits the entries from first to last. Entry n sets the stream "newest", adds record n
@@ -81,9 +82,7 @@ func wantHistory(t testing.TB, e *Engine) uint64 {
 // After a power cut, the database has all flushed entries and possibly later ones, without gaps and
 // with matching globals.
 func TestPowerCutLeavesPrefixWithItsGlobals(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	points := faultfs.NewCrashPoints()
 	cfg := testConfig(points.FS())
 	cfg.MemTableBytes = memTableBytesMin // results in many automatic flushes
@@ -138,9 +137,7 @@ func TestPersistedChangesOnlyWithFlush(t *testing.T) {
 }
 
 func TestReplaceCrashLeavesOldOrNew(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	points := faultfs.NewCrashPoints()
 	fs := points.FS()
 	source := openTest(t, fs)
@@ -307,9 +304,7 @@ func TestMissingPointerIsCorrupt(t *testing.T) {
 
 // A read of a damaged table returns the correct data or an error that names the file.
 func TestDamagedTableIsNamed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	fs := vfs.NewMem()
 	e := openTest(t, fs)
 	history(t, e, 1, 60)

@@ -6,6 +6,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"mainstem/test/tiers"
 )
 
 func drop(t testing.TB, b *Batch, incarnation uint64) {
@@ -17,9 +19,7 @@ func drop(t testing.TB, b *Batch, incarnation uint64) {
 
 // The data can be in tables, in memory and in the same batch.
 func TestDropIncarnationRemovesAllItsData(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	sizes := []int{0, 1, 2, singleDeletesMax - 1, singleDeletesMax, singleDeletesMax + 1, 3 * singleDeletesMax}
 	for _, flushed := range sizes {
 		for _, committed := range sizes {

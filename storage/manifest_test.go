@@ -14,6 +14,7 @@ import (
 	"mainstem/internal/durable"
 	"mainstem/internal/faultfs"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 const secretID = "4f9d27c1b8e3a605"
@@ -35,9 +36,7 @@ func filesWithSecretID(t *testing.T, fs vfs.FS, dir string) (found []string) {
 
 // With many tables, the changes of a round are too few for a new MANIFEST.
 func TestAnEraseRemovesItsKeysFromTheManifest(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for _, tables := range []uint64{0, 40, 5 * fillersMax} {
 		for _, restarts := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%d tables, restart %v", tables, restarts), func(t *testing.T) {
@@ -101,9 +100,7 @@ func wantNoFillers(t *testing.T, e *Engine) {
 }
 
 func TestPowerCutsWhileTheManifestIsReplaced(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	points := faultfs.NewCrashPoints()
 	e := openWithMemTables(t, points.FS(), defaultMemTableBytes)
 	storeSecretBound(t, e)

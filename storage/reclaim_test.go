@@ -14,6 +14,7 @@ import (
 
 	"mainstem/internal/faultfs"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 func check(t testing.TB, err error) {
@@ -101,9 +102,7 @@ func (r removal) storeBetweenOthers(t *testing.T, e *Engine) {
 
 // A view makes Pebble keep data together with its tombstone, also in the last level.
 func TestARoundRemovesEachKindOfData(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for name, r := range removals() {
 		for suffix, withView := range map[string]bool{"": false, " below a view": true} {
 			t.Run(name+suffix, func(t *testing.T) {
@@ -136,9 +135,7 @@ func TestARoundRemovesEachKindOfData(t *testing.T) {
 }
 
 func TestPowerCutsDuringARound(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	points, r := faultfs.NewCrashPoints(), removals()["few records"]
 	e := openWithMemTables(t, points.FS(), defaultMemTableBytes)
 	r.storeBetweenOthers(t, e)
@@ -169,9 +166,7 @@ func withUsers(t *testing.T, e *Engine, users uint64) {
 
 // The secret shares its flush with one byte of each other user.
 func TestARoundLeavesTheTablesOfOtherUsers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	const users, victim = 64, 30
 	fs := vfs.NewMem()
 	e := openWithMemTables(t, fs, defaultMemTableBytes)
@@ -193,9 +188,7 @@ func TestARoundLeavesTheTablesOfOtherUsers(t *testing.T) {
 }
 
 func TestAStepReplacesNoMoreThanItsRoom(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	const users, room = 32, 12 << 20
 	e := openWithMemTables(t, vfs.NewMem(), defaultMemTableBytes)
 	withUsers(t, e, users)

@@ -18,6 +18,7 @@ import (
 	"mainstem/internal/faultfs"
 	"mainstem/storage/raftlog"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -242,9 +243,7 @@ func (k *keeper) send(id string) (index uint64, archive []byte) {
 // A power cut before each change of the disk leaves a complete database and a complete snapshot, and the
 // node still removes all garbage afterwards.
 func TestPowerCutsWhileSegmentsAreKeptClearedAndRemoved(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	sums, points := scriptSums(t), faultfs.NewCrashPoints()
 	k := openKeeper(t, points.FS())
 	defer k.Close()
@@ -273,9 +272,7 @@ func TestPowerCutsWhileSegmentsAreKeptClearedAndRemoved(t *testing.T) {
 }
 
 func TestPowerCutsWhileSegmentsAreReceived(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	sums, points := scriptSums(t), faultfs.NewCrashPoints()
 	source := openKeeper(t, vfs.NewMem())
 	defer source.Close()

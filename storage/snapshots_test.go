@@ -15,6 +15,7 @@ import (
 
 	"mainstem/internal/durable"
 	"mainstem/internal/faultfs"
+	"mainstem/test/tiers"
 )
 
 var _ raft.SnapshotStore = (*Snapshots)(nil)
@@ -204,9 +205,7 @@ func TestCancelRemovesAllFiles(t *testing.T) {
 
 // After a crash at any point, there is one complete snapshot.
 func TestSnapshotCrashLeavesCompleteOnes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	points := faultfs.NewCrashPoints()
 	fs := points.FS()
 	e := openTest(t, fs)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"mainstem/test/tiers"
 )
 
 // The limit does not count inherited data. Commands without data, and repeated appends, ignore it.
@@ -97,9 +99,7 @@ func TestTrimmedDataDoesNotCountForLimits(t *testing.T) {
 
 // The test creates a chain of forks that each have data of their own.
 func TestForkSourcesAreLimited(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	r := newReplica(t)
 	name := func(i int) Name { return Name(fmt.Sprint(i)) }
 	r.must(text(name(0), "x"))

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"mainstem/test/tiers"
 )
 
 var modelSteps = flag.Int("steps", 6000, "commands per seed of the model test")
@@ -337,9 +339,7 @@ func (m *model) fork(c Create, s *modelStream) (prefix []modelAppend, codes []Co
 // The test executes random commands with Decide and with the model, and compares all results and
 // all data.
 func TestRulesMatchASimpleModel(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r := newReplica(t)

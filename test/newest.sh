@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the tests of a package with the newest versions of the frameworks, in a copy of the checkout:
 #   test/newest.sh python [ARGUMENTS OF PYTEST]
-#   test/newest.sh javascript [PARTS]
+#   test/newest.sh javascript [FLAGS OF NODE.JS]
 # It prints the versions that differ from the tested ones. The tests need bin/mainstem.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -38,6 +38,5 @@ else
   # shellcheck disable=SC2086
   (cd sdk/js && npm install --package-lock-only --save-dev --save-exact --ignore-scripts --loglevel=error $newest >&2)
   changes sdk/js/package.json
-  node=$(sdk/js/setup.sh node)
-  "$node" --test-reporter=spec --test-force-exit sdk/js/test/all.ts "$@"
+  sdk/js/test.sh "$@"
 fi

@@ -49,5 +49,5 @@ deploy/setup.sh "$tier"
 ../sdk/python/versions.sh install
 apps/traefik.sh install >/dev/null || echo "could not install Traefik with micromamba: its test is skipped" >&2
 [ ! -e /sys/fs/cgroup/cpuacct/tasks ] || [ "$(id -u)" != 0 ] || deploy/kubernetes.sh tools ||
-  echo "could not install Kubernetes: make test-chart fails without it" >&2
-s3/setup.sh || echo "could not install all S3 servers: make test-s3 fails without them" >&2
+  echo "could not install Kubernetes: the suite chart fails without it" >&2
+s3/setup.sh || echo "could not install all S3 servers: the suite s3 fails without them" >&2

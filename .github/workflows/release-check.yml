@@ -1,4 +1,4 @@
-# Runs both test tiers each night, and before a release. See docs/design/testing.md.
+# Runs the release tier each night, and before a release. See docs/design/testing.md.
 name: release-check
 
 on:
@@ -12,12 +12,8 @@ permissions:
 
 jobs:
   test:
-    strategy:
-      fail-fast: false
-      matrix:
-        command: [.ci/run, make test-tools release-check]
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v7
         with:
@@ -31,7 +27,6 @@ jobs:
         with: {init-shell: none}
       # The runners have cgroups v2, on which test/deploy/kubernetes.sh does not run.
       - name: Start Kubernetes with kind, and add routes to its pods and Services
-        if: contains(matrix.command, 'release-check')
         run: |
           go install sigs.k8s.io/kind@v0.30.0
           kind=$(go env GOPATH)/bin/kind
@@ -41,4 +36,4 @@ jobs:
           echo "TEST_KUBECONFIG=$RUNNER_TEMP/kubeconfig" >>"$GITHUB_ENV"
           echo "TEST_LOAD_IMAGE=$kind load image-archive" >>"$GITHUB_ENV"
       - name: Run the tests as root, because they mount disks and create networks
-        run: sudo --preserve-env=TEST_KUBECONFIG,TEST_LOAD_IMAGE env "PATH=$PATH" CI=true ${{ matrix.command }}
+        run: sudo --preserve-env=TEST_KUBECONFIG,TEST_LOAD_IMAGE env "PATH=$PATH" CI=true make test-tools test TIER=release

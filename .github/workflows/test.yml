@@ -1,4 +1,4 @@
-# Runs the first test tier for each pull request and each push to main. See docs/design/testing.md.
+# Runs the test tier ci for each pull request and each push to main. See docs/design/testing.md.
 name: test
 
 on:
@@ -35,7 +35,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [check, test, test-sdk, test-python]
+        arguments: [check TIER=ci, test, test TIER=ci SUITE=js, test TIER=ci SUITE=python]
     runs-on: macos-15
     timeout-minutes: 45
     steps:
@@ -48,6 +48,6 @@ jobs:
         with: {node-version: "24"}
       - uses: actions/setup-python@v7
         with: {python-version: "3.10"}
-      - if: matrix.target == 'test-python'
+      - if: contains(matrix.arguments, 'python')
         run: brew install postgresql@17 && echo "$(brew --prefix postgresql@17)/bin" >>"$GITHUB_PATH"
-      - run: make ${{ matrix.target }} TIER=ci
+      - run: make ${{ matrix.arguments }}

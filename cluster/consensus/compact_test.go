@@ -8,6 +8,7 @@ import (
 
 	"mainstem/cluster"
 	"mainstem/cluster/clustertest"
+	"mainstem/test/tiers"
 )
 
 func TestARequestedSnapshotIsTakenSoon(t *testing.T) {
@@ -39,9 +40,7 @@ func TestARequestedSnapshotIsTakenSoon(t *testing.T) {
 // A log with few large entries is truncated because of its size. A member that was away receives
 // the snapshot and the entries after it.
 func TestTheLogIsLimitedByBytes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	synctest.Test(t, func(t *testing.T) {
 		stores := map[string]cluster.Stores{}
 		opts := options()

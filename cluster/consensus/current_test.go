@@ -11,6 +11,7 @@ import (
 
 	"mainstem/cluster"
 	"mainstem/cluster/clustertest"
+	"mainstem/test/tiers"
 )
 
 // A quorum check sends heartbeats besides those of Raft. Both have to contain the same address of the leader.
@@ -38,9 +39,7 @@ func TestReadsDoNotChangeTheKnownLeader(t *testing.T) {
 }
 
 func TestReadsWorkOnAnIdleCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for name, event := range map[string]func(t *testing.T, c *clustertest.Cluster){
 		"after the bootstrap": func(*testing.T, *clustertest.Cluster) {},
 		"after an election and its barrier": func(t *testing.T, c *clustertest.Cluster) {

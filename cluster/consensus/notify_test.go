@@ -14,12 +14,11 @@ import (
 	"mainstem/cluster"
 	"mainstem/cluster/clustertest"
 	"mainstem/cluster/consensus"
+	"mainstem/test/tiers"
 )
 
 func TestFollowersApplyBeforeCommitTimeout(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	const commitTimeout = 10 * time.Second
 	for name, hooked := range map[string]bool{"with notifications": true, "without": false} {
 		t.Run(name, func(t *testing.T) {
@@ -186,9 +185,7 @@ func TestLeadRunsOnlyOnTheLeader(t *testing.T) {
 
 // Nodes with live readers receive notifications, and nodes that have requested a read index.
 func TestNotificationsAreSentToMembersWithReaders(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	const commitTimeout = 10 * time.Second
 	synctest.Test(t, func(t *testing.T) {
 		var watched sync.Map // by node

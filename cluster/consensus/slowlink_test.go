@@ -8,6 +8,7 @@ import (
 
 	"mainstem/cluster/clustertest"
 	"mainstem/cluster/peer"
+	"mainstem/test/tiers"
 )
 
 // slowNetwork limits how many bytes per second a node receives over each accepted connection.
@@ -47,9 +48,7 @@ func (c slowConn) Read(b []byte) (int, error) {
 
 // Raft allows only 5 s for a request.
 func TestAFollowerOnASlowLinkCatchesUp(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	const rate = 1 << 20
 	for name, missed := range map[string][]int{
 		"several large appends": {2 << 20, 2 << 20, 2 << 20, 2 << 20, 2 << 20, 2 << 20, 2 << 20, 2 << 20},

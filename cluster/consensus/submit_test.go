@@ -14,6 +14,7 @@ import (
 
 	"mainstem/cluster"
 	"mainstem/cluster/clustertest"
+	"mainstem/test/tiers"
 )
 
 func TestBatchLimits(t *testing.T) {
@@ -61,9 +62,7 @@ func TestBatchLimits(t *testing.T) {
 }
 
 func TestLargeCommandPassesThroughFollower(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.Of(t, 3, options())
 		m := c.Follower()

@@ -13,6 +13,7 @@ import (
 	"mainstem/cluster/clustertest"
 	"mainstem/cluster/consensus"
 	"mainstem/cluster/peer"
+	"mainstem/test/tiers"
 )
 
 // countedSnapshots counts the snapshots that a node begins to store.
@@ -85,9 +86,7 @@ func (j *slowJoin) wantLog(kept bool) {
 
 // During one snapshot, the log grows by 16 times SnapshotBytes.
 func TestALargeNodeCatchesUpUnderLoad(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	synctest.Test(t, func(t *testing.T) {
 		j := startSlowJoin(t)
 		j.write(25 * time.Second)
@@ -128,9 +127,7 @@ func TestTheLogIsNotKeptForANodeThatHasGone(t *testing.T) {
 // A node that restarts without a log is removed and added again. The goroutine of Raft for the removed member
 // repeats its snapshot after a pause, which grows with the time that the node was down.
 func TestANodeThatRestartsDuringItsSnapshotReceivesOneMore(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for _, down := range []time.Duration{13 * time.Second, 25 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			j := startSlowJoin(t)

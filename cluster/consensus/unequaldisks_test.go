@@ -14,7 +14,7 @@ import (
 	"mainstem/cluster/clustertest"
 	"mainstem/cluster/consensus"
 	"mainstem/internal/tasks"
-	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const fastSync = 2 * time.Millisecond
@@ -127,10 +127,10 @@ func TestSlowDisksCauseFewElectionsAndNoFailedWrite(t *testing.T) {
 		for seed := range uint64(3) {
 			t.Run(fmt.Sprint(name, "/seed ", seed), func(t *testing.T) {
 				if seed > 0 || name == "alternating long bursts" {
-					harness.ReleaseTier(t)
+					tiers.Require(t, tiers.Release)
 				}
-				if testing.Short() && name != "slow leader" {
-					t.Skip("slow")
+				if name != "slow leader" {
+					tiers.Require(t, tiers.CI)
 				}
 				synctest.Test(t, func(t *testing.T) {
 					c := newThrottledCluster(t, 3, fastSync)

@@ -7,13 +7,12 @@ import (
 
 	"mainstem/cluster"
 	"mainstem/cluster/clustertest"
+	"mainstem/test/tiers"
 )
 
 // A node has voted for itself. After a restart, another node with its address is a candidate in the same term.
 func TestAVoteDoesNotPassToTheNextOwnerOfAnAddress(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	synctest.Test(t, func(t *testing.T) {
 		stores := map[string]cluster.Stores{
 			"n1": clustertest.NewStores(), "n2": clustertest.NewStores(), "n3": clustertest.NewStores(),

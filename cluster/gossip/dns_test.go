@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"mainstem/cluster/hosts"
+	"mainstem/test/tiers"
 )
 
 // failingResolver answers only its first query.
@@ -46,9 +47,7 @@ func seedWithFailingDNS(t *testing.T, lookupErr error) (a, b *Discovery) {
 }
 
 func TestASeedFailureNamesDNS(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for name, isDeleted := range map[string]bool{"a deleted name is not dialled": true, "the last address fails too": false} {
 		t.Run(name, func(t *testing.T) {
 			a, b := seedWithFailingDNS(t, &net.DNSError{IsNotFound: isDeleted})
@@ -68,9 +67,7 @@ func TestASeedFailureNamesDNS(t *testing.T) {
 }
 
 func TestASeedIsContactedAtItsLastKnownAddress(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	a, _ := seedWithFailingDNS(t, &net.DNSError{IsTimeout: true})
 	for _, addr := range a.toContact() {
 		a.contact(addr)

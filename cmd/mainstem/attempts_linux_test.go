@@ -18,6 +18,7 @@ import (
 	"mainstem/auth"
 	"mainstem/cluster/doctor"
 	"mainstem/httpapi/adminapi/wire"
+	"mainstem/test/tiers"
 )
 
 // mistake is a client that fails because of an ordinary mistake. Each one has its own address in 127.0.0.0/8, which needs Linux.
@@ -189,9 +190,7 @@ func at(n brokenWay, mistakes []mistake) []mistake {
 
 // TestDoctorNamesBrokenWaysOfClients makes all mistakes at once, because each must last for a quarter of a minute.
 func TestDoctorNamesBrokenWaysOfClients(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	t.Parallel()
 	mistakes := slices.Concat(mistakesWithKeys(t), mistakesWithPorts(t), mistakesWithTLS(t), mistakesWithTokens(t))
 	var missing []string

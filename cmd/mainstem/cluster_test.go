@@ -9,6 +9,7 @@ import (
 	"mainstem/cluster"
 	"mainstem/httpapi/adminapi/wire"
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // freeAddresses returns addresses of ports that were free a moment ago.
@@ -34,9 +35,7 @@ func statusOf(t *testing.T, addr string) (st cluster.Status) {
 
 // TestThreeNodesFormACluster runs three nodes in this process, with real ports and files.
 func TestThreeNodesFormACluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	t.Parallel()
 	ports := freeAddresses(t, 9)
 	clients, peers, gossip := ports[:3], ports[3:6], ports[6:]

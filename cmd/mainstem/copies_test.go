@@ -16,6 +16,7 @@ import (
 	"mainstem/client"
 	"mainstem/cmd/mainstem/cli"
 	"mainstem/cmd/mainstem/migrate"
+	"mainstem/test/tiers"
 )
 
 const copyJSON = "application/json"
@@ -170,9 +171,7 @@ func createStreamsAtLimits(t *testing.T, base string, bodyMax int) {
 }
 
 func TestAllCommandsCopyStreamsAtTheLimits(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	const bodyMax = 64 << 10 // less than a batch
 	limits := []string{"--max-body-bytes", fmt.Sprint(bodyMax), "--compaction-min-age=0"}
 	_, from := dev(t, limits...)
@@ -192,9 +191,7 @@ func TestAllCommandsCopyStreamsAtTheLimits(t *testing.T) {
 }
 
 func TestAllCommandsSayWhatACopyLacks(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, from := dev(t)
 	streamRequest(t, "PUT", from+"/failed", "", "Stream-Closed", "true", "Stream-Close-Reason", "lease_expired")
 	streamRequest(t, "PUT", from+"/running", "", "Stream-Lease", "3600")
@@ -316,9 +313,7 @@ func TestImportInventsNoCloseCause(t *testing.T) {
 }
 
 func TestACopyKeepsAnAppendThatExceedsTheRetentionWhole(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, from := dev(t)
 	streamRequest(t, "PUT", from+"/s", strings.Repeat("x", 1<<20+1), "Stream-Retention-Bytes", "1")
 	_, to := dev(t)
@@ -339,9 +334,7 @@ func TestACopyKeepsAnAppendThatExceedsTheRetentionWhole(t *testing.T) {
 }
 
 func TestAFailedCopyLeavesTheTargetAsItWas(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	temporary := t.TempDir()
 	_, from := dev(t)
 	streamRequest(t, "PUT", from+"/s", `[1,"`+strings.Repeat("x", 900)+`","`+strings.Repeat("y", 1500)+`"]`,
@@ -502,9 +495,7 @@ func TestReplaceLeavesAFileIfItCannotRestoreTheStream(t *testing.T) {
 }
 
 func TestACopyUsesTheNameOfADeletedStreamOnlyAfterAnErase(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, from := dev(t)
 	streamRequest(t, "PUT", from+"/a", "first")
 	streamRequest(t, "PUT", from+"/s", "new")

@@ -7,6 +7,7 @@ import (
 
 	"mainstem/httpapi/problem"
 	"mainstem/node/settings"
+	"mainstem/test/tiers"
 )
 
 func TestCommandReferenceIsUpToDate(t *testing.T) {
@@ -47,9 +48,7 @@ func TestTablesOfErrorsAreUpToDate(t *testing.T) {
 }
 
 func TestDocsListsAndPrintsPages(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	list, _, _ := runWith(t, nil, "docs")
 	if !strings.Contains(list, "\n  runbooks/NoLeader.md ") {
 		t.Fatalf("got %q, want all pages", list)
@@ -66,9 +65,7 @@ func TestDocsListsAndPrintsPages(t *testing.T) {
 }
 
 func TestDocsSearchesUnlessAPageHasTheName(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for args, want := range map[string]string{
 		"pagination": "guides/long-streams.md", "restore a backup": "guides/backup.md", "--search tls": "guides/tls.md\n", "tls": "\n## ",
 	} {

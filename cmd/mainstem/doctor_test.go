@@ -17,6 +17,7 @@ import (
 
 	"mainstem/cluster/doctor"
 	"mainstem/httpapi/adminapi/wire"
+	"mainstem/test/tiers"
 )
 
 // doctorReport is the JSON output of mainstem doctor.
@@ -57,9 +58,7 @@ const (
 // TestDoctorAndDebugBundleOfThreeNodes uses a cluster in which one node has another bootstrap-expect. It
 // examines all nodes first, and then stops one.
 func TestDoctorAndDebugBundleOfThreeNodes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	t.Parallel()
 	ports := freeAddresses(t, 12)
 	clients, peers, gossip, admins := ports[:3], ports[3:6], ports[6:9], ports[9:]

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"mainstem/cmd/mainstem/cli"
+	"mainstem/test/tiers"
 )
 
 // tool runs a command of package cli against a server.
@@ -101,9 +102,7 @@ func TestImportDoesNotReviveAStreamWithATTL(t *testing.T) {
 }
 
 func TestImportRestoresAnExport(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, from := dev(t)
 	binary := strings.Repeat("\x00\xff\n{", 700<<10) // several chunks
 	names := map[string][]string{
@@ -164,9 +163,7 @@ func TestImportRestoresAnExport(t *testing.T) {
 }
 
 func TestImportConflicts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t)
 	must(t, base, "", "created", "create", "empty", "--content-type=text/plain", "mine")
 	_, notes, code := tool(t, base, ofTheCrate, "import", "--on-conflict=fail")

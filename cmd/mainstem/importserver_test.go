@@ -19,6 +19,7 @@ import (
 
 	"mainstem/cmd/mainstem/cli"
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // intercepted returns the base URL of a proxy for a server. handle can pass a request to the server.
@@ -46,9 +47,7 @@ func wantStreamData(t *testing.T, base, name, want string) {
 }
 
 func TestImportFromSeparatesTokensAndLimitsConnections(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, from := dev(t)
 	_, to := dev(t)
 	for i := range 40 {
@@ -110,9 +109,7 @@ func TestImportFromStoresUncertainAppendsOnce(t *testing.T) {
 }
 
 func TestImportFromKeepsDifferentStreams(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, from := dev(t)
 	_, to := dev(t)
 	for name, existing := range map[string][]string{"other": {"abX"}, "longer": {"abcXe"},
@@ -153,9 +150,7 @@ func TestImportFromResumesATrimmedStream(t *testing.T) {
 }
 
 func TestImportFromFollowsNewStreams(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, from := dev(t)
 	_, to := dev(t)
 	ctx, stop := context.WithCancel(t.Context())
@@ -184,9 +179,7 @@ func TestImportFromFollowsNewStreams(t *testing.T) {
 }
 
 func TestImportFromRejectsInvalidInput(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, to := dev(t)
 	from := intercepted(t, to, func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
 		h := w.Header()
@@ -216,9 +209,7 @@ func TestImportFromRejectsInvalidInput(t *testing.T) {
 }
 
 func TestImportFromKeepsWritesAfterTheSwitchOver(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, from := dev(t)
 	_, to := dev(t)
 	resume := "--resume=" + filepath.Join(t.TempDir(), "positions")

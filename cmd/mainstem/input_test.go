@@ -12,6 +12,7 @@ import (
 
 	"mainstem/internal/textfile/textfiletest"
 	"mainstem/node/settings"
+	"mainstem/test/tiers"
 )
 
 func saved(t *testing.T, content string) string {
@@ -49,9 +50,7 @@ func numberedLines(count int) string {
 }
 
 func TestLinesBeforeAnInvalidOneAreStored(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t, "--max-body-bytes=4kb")
 	good := numberedLines(1000)
 	for name, c := range map[string]struct{ line, says string }{
@@ -84,9 +83,7 @@ func TestAResumeFileOfTheFirstVersionContinues(t *testing.T) {
 }
 
 func TestAProducerStoresEachLineOnceAfterACorrection(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t, "--max-body-bytes=4kb")
 	lines, large := numberedLines(700), `"`+strings.Repeat("x", 5000)+`"`
 	for name, c := range map[string]struct{ bad, contentType, batchSize string }{
@@ -152,9 +149,7 @@ func TestAPipeIsImportedWithoutATemporaryFile(t *testing.T) {
 }
 
 func TestArrayAboveTheLimitIsSplit(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t, "--max-body-bytes=4kb")
 	lines := numberedLines(1000) + "[1,2]\n"
 	array := "[" + strings.ReplaceAll(strings.TrimSpace(lines), "\n", ",")
@@ -174,9 +169,7 @@ func TestArrayAboveTheLimitIsSplit(t *testing.T) {
 }
 
 func TestVariantsOfJSONGiveTheSameMessagesAndBytesStayBytes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t)
 	const want = "{\"name\":\"Zoë\"}\n2\n"
 	arrays := textfiletest.Variants("[{\"name\":\"Zoë\"},\n2]\n")
@@ -191,9 +184,7 @@ func TestVariantsOfJSONGiveTheSameMessagesAndBytesStayBytes(t *testing.T) {
 }
 
 func TestVariantsOfAnExportAreImported(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t)
 	must(t, base, "", "", "create", "ü%2Fb", "--content-type=json", "--closed", "[7,8]")
 	export := works(t, base, "", "", "export")

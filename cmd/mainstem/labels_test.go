@@ -3,12 +3,12 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"mainstem/test/tiers"
 )
 
 func TestCommandsChangeShowAndCopyLabels(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t)
 	must(t, base, "", "", "create", "plain")
 	must(t, base, "", "CLOSE REASON  LABELS\n", "list", "--long")

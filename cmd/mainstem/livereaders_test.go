@@ -10,14 +10,14 @@ import (
 	"testing"
 	"time"
 
-	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // TestIdleLiveReaderNeedsLittleMemory checks that a waiting SSE connection needs no goroutine and no
 // buffers. With net/http it would need about 24 KB and two goroutines. The measured memory includes the
 // client.
 func TestIdleLiveReaderNeedsLittleMemory(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	if runtime.GOOS != "linux" {
 		t.Skip("only on Linux, SSE connections are hijacked from net/http")
 	}

@@ -12,12 +12,11 @@ import (
 	"testing"
 
 	"mainstem/cmd/mainstem/cli"
+	"mainstem/test/tiers"
 )
 
 func TestAppendWithAnIDIsStoredOnce(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t)
 	works(t, base, "", "appended to a", "stream", "append", "a", "[1,2]", "--id", "é 1%", "--create", "--content-type", "json")
 	works(t, base, "3", "duplicate", "stream", "append", "a", "--id", "é 1%", "--if-match", "-1")
@@ -37,9 +36,7 @@ func TestAppendWithAnIDIsStoredOnce(t *testing.T) {
 }
 
 func TestCopiesNameOrSkipTheirSubscriptions(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t)
 	must(t, base, "", "", "create", "accounts/ada", "--content-type", "json", "[1,2]")
 	must(t, base, "", "", "create", "accounts/closed", "--content-type", "json", "[3]")
@@ -76,9 +73,7 @@ func TestCopiesNameOrSkipTheirSubscriptions(t *testing.T) {
 }
 
 func TestARefusedReplayNamesAllSubscriptionsAndCopiesNothing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, from := dev(t)
 	for _, name := range []string{"a/free", "b/1", "c/1", "d/kept"} {
 		streamRequest(t, "PUT", from+"/"+name, "data")
@@ -100,9 +95,7 @@ func TestARefusedReplayNamesAllSubscriptionsAndCopiesNothing(t *testing.T) {
 }
 
 func TestARollbackSkipsItsSubscriptions(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, from := dev(t)
 	streamRequest(t, "PUT", from+"/accounts/ada", "new")
 	for name, command := range copyCommands(t, from) {

@@ -16,6 +16,7 @@ import (
 
 	"mainstem/cmd/mainstem/cli"
 	"mainstem/node/settings"
+	"mainstem/test/tiers"
 )
 
 // piped is a running `stream append` that reads from a pipe.
@@ -99,9 +100,7 @@ func TestTwoPipesDoNotSplitEachOthersLines(t *testing.T) {
 }
 
 func TestAPipeStoresALongLineOrNamesIt(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t, "--max-body-bytes=24MiB")
 	long := "a\n" + strings.Repeat("x", 20<<20) + "\n"
 	startPipe(t, base, "s", "--create", "--lines").write(long, strings.Repeat("y", settings.BodyBytesMax+1)).
@@ -155,9 +154,7 @@ func TestAPipeStoresEachLineOnceWithoutAFlag(t *testing.T) {
 }
 
 func TestAPipeOutlastsAnOutageWhileItsInputIsOpen(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t)
 	var failures atomic.Int64
 	failing := intercepted(t, base, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
@@ -191,9 +188,7 @@ func TestAPipeOutlastsAnOutageWhileItsInputIsOpen(t *testing.T) {
 }
 
 func TestARepeatedPipeSkipsTheStoredAppends(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t)
 	args := []string{"s", "--create", "--lines", "--producer=p", "-q"}
 	p := startPipe(t, base, args...).write("a\nb\n")
@@ -243,9 +238,7 @@ func beforeAppend(t *testing.T, base, data string, act func(*http.Request) (isLo
 }
 
 func TestAHigherEpochStopsAnAppendThatIsOnItsWay(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t)
 	through := beforeAppend(t, base, "late\n", func(*http.Request) bool {
 		ofStreams(t, base, "", "append", "s", "new\n", "--producer=p", "--epoch=1")
@@ -258,9 +251,7 @@ func TestAHigherEpochStopsAnAppendThatIsOnItsWay(t *testing.T) {
 }
 
 func TestPipesShareAFixedSetOfProducers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t)
 	// Another run takes the ID of the pipe, before the first attempt of an append or before its repetition.
 	for takenAt, want := range []struct {
@@ -287,9 +278,7 @@ func TestPipesShareAFixedSetOfProducers(t *testing.T) {
 }
 
 func TestASignalAfterTheEndOfAPipeLeavesTheStreamOpen(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t)
 	arrived, resume := make(chan struct{}), make(chan struct{})
 	arrive := sync.OnceFunc(func() { close(arrived) })
@@ -304,9 +293,7 @@ func TestASignalAfterTheEndOfAPipeLeavesTheStreamOpen(t *testing.T) {
 }
 
 func TestAPipeNeedsNoMoreThanAPlainAppend(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t, "--max-stream-producers=1")
 	startPipe(t, base, "s", "--lines").write("a\n").end(3, "add --create")
 	p := startPipe(t, base, "s", "--create", "--lines").write("a\n")
@@ -358,9 +345,7 @@ func TestALeaseEndsTheStreamOfAPipe(t *testing.T) {
 }
 
 func TestLastLinesOfAStream(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t, "--chunk-bytes=4KiB")
 	for name, text := range map[string]string{
 		"short": "a\r\n\n10%\r20%\nlong line\n\n", "open": "\na\nb", "empty": "", "long": numberedLines(2000),

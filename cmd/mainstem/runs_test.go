@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"mainstem/test/tiers"
 )
 
 // runWriter stores runs as docs/design/chat-format.md describes them.
@@ -123,9 +125,7 @@ chats/%1B%5B2J a%09b%0A%E2%80%AE starting 1
 }
 
 func TestRunsWithoutAServerAreReportedUntilTheyAreStopped(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	dir := t.TempDir()
 	p, base := dev(t, "--data-dir", dir)
 	w := runWriter{t: t, base: base}

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"mainstem/httpapi/adminapi/wire"
+	"mainstem/test/tiers"
 )
 
 // mark is a part of each secret in these tests.
@@ -108,9 +109,7 @@ func (n markedNode) checkOutputs(t *testing.T) {
 }
 
 func TestNoOutputOfANodeContainsASecret(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	closed := freeAddresses(t, 1)[0]
 	t.Setenv("AZURE_STORAGE_CONNECTION_STRING", "BlobEndpoint=http://"+closed+"/a;SharedAccessSignature=sp=r&sig="+mark)
 	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"} {

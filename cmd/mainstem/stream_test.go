@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"mainstem/cmd/mainstem/cli"
+	"mainstem/test/tiers"
 )
 
 // ofStreams runs mainstem stream against a server.
@@ -157,9 +158,7 @@ func TestRetriedTransferIsStoredOnce(t *testing.T) {
 
 // TestInterruptedTransferIsResumed interrupts the command several times after some appends.
 func TestInterruptedTransferIsResumed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t)
 	target, err := url.Parse(base)
 	if err != nil {

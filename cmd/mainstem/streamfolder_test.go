@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"mainstem/client"
+	"mainstem/test/tiers"
 )
 
 func TestFolderCommands(t *testing.T) {
@@ -72,9 +73,7 @@ func TestAFolderIsBlockedAndUnblocked(t *testing.T) {
 
 // The only fork of the first stream is on the second page.
 func TestFolderCommandsAddUpPages(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t)
 	c, err := client.New(client.Config{URL: base})
 	if err != nil {

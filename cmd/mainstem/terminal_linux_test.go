@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mainstem/cmd/mainstem/cli"
+	"mainstem/test/tiers"
 )
 
 // terminal returns a pseudo-terminal, and a function that closes it and returns its output.
@@ -92,9 +93,7 @@ func TestProgressBarAtATerminal(t *testing.T) {
 
 // TestProgressDoesNotHideData checks the output of commands whose data and notes go to the same terminal.
 func TestProgressDoesNotHideData(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t)
 	must(t, base, "", "", "create", "bytes", "hi", "--closed", "-q")
 	must(t, base, "", "", "create", "json", `{"n":1}`, "--content-type=json", "--closed", "-q")
@@ -140,9 +139,7 @@ func TestInterruptEndsAnAppendFromATerminal(t *testing.T) {
 }
 
 func TestColoursOnlyOnATerminal(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t)
 	must(t, base, "", "", "create", "s", "-q")
 	for command, want := range map[string]string{
@@ -188,9 +185,7 @@ func TestWatchContinuesAfterAnError(t *testing.T) {
 }
 
 func TestReadPassesControlSequencesToATerminalOnlyOnRequest(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t)
 	const data = "\x1b]0;x\a\u009bü\tb\rc\n"
 	must(t, base, data, "", "append", "s", "--create")
@@ -217,9 +212,7 @@ func onTerminal(t *testing.T, base string, args ...string) string {
 }
 
 func TestNamesAreShownDecodedWhereThatIsSafe(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t)
 	for name, want := range map[string]string{
 		"J%C3%BCrgen": "Jürgen", "%E6%97%A5%2F%20%25C3%25BC": "日%2F%20%25C3%25BC", "a/%D0%B6": "a/ж", "a/%D7%A9": "a/ש",

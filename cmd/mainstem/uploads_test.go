@@ -6,13 +6,13 @@ import (
 	"net/http"
 	"sync"
 	"testing"
+
+	"mainstem/test/tiers"
 )
 
 // The bodies need ten times the memory, and share the window of one connection.
 func TestUploadsOverHTTP2WaitForEachOther(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t, "--storage-mode=memory", "--http-versions=http1,h2c", "--max-body-bytes=2MiB", "--max-in-flight-bytes=4MiB")
 	transport := &http.Transport{Protocols: new(http.Protocols), MaxConnsPerHost: 1}
 	transport.Protocols.SetUnencryptedHTTP2(true)

@@ -27,6 +27,7 @@ import (
 	"mainstem/storage/backup"
 	"mainstem/storage/datadir"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // backupNode is a node with a real database.
@@ -197,9 +198,7 @@ func TestBackupIsRejectedWithAReason(t *testing.T) {
 }
 
 func TestBackupWithATooLargeTableIsRejected(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	_, b := newBackupNode(t)
 	w := post(b.create, wire.BackupPath+"?base_cluster=c1&base_index=7", strings.Repeat("x", backup.BaseRecordsBytesMax+1))
 	if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "full backup") {

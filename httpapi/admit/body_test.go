@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mainstem/httpapi/problem"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -98,9 +99,7 @@ func (s sender) sendAll(t *testing.T, l *Limits, count, clients int) <-chan stru
 
 // The fast bodies come each few seconds, so they also meet the slow ones when these are nearly complete.
 func TestSlowBodiesKeepNoFastOneWaiting(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for name, c := range map[string]struct {
 		memory, bytes, rate int64
 		count               int
@@ -156,9 +155,7 @@ func TestHundredsOfBodiesWithoutALengthAllArrive(t *testing.T) {
 
 // The slow bodies have announced nearly all memory, but the other one ends before they need it.
 func TestABodyPassesThoseThatEndLater(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for _, c := range []struct{ slowRate, bytes, rate int64 }{
 		{300 * kib, 3 * mib, mib}, {phoneRate, 3 * mib, 120 * kib}, {phoneRate, 9 * mib, 150 * kib},
 		{phoneRate, 5 * mib, phoneRate}, {phoneRate, 200 * kib, 20 * kib},
@@ -246,9 +243,7 @@ func TestAPausedTransferSurvivesAShortLackOfMemory(t *testing.T) {
 
 // If each of them got a part of the memory, they could only finish one after the other.
 func TestSlowBodiesThatDoNotFitTogetherArriveInGroups(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for _, clients := range []int{1, 100} {
 		synctest.Test(t, func(t *testing.T) {
 			l, begin := newLimits(t, Config{InFlightBytesMax: smallMemory, BodyBytesMax: 10 * mib}), time.Now()

@@ -19,8 +19,8 @@
 //	client.go    what counts as one client
 //	describe.go  the limits for operators and for the clients themselves
 //
-// The rule keeps the requests of others from failing, but a flood still slows them down. `make soak-attack`
-// measures by how much.
+// The rule keeps the requests of others from failing, but a flood still slows them down. The soak tests in
+// test/attack measure by how much.
 //
 // docs/design/http.md has the reasons.
 package admit

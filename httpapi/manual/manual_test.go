@@ -17,6 +17,7 @@ import (
 
 	"mainstem/docs"
 	"mainstem/httpapi/console"
+	"mainstem/test/tiers"
 )
 
 func get(method, target, accept string, headers ...string) *httptest.ResponseRecorder {
@@ -69,9 +70,7 @@ func wantAllPages(t *testing.T, reached map[string]string, suffix string) {
 }
 
 func TestEachLinkForBrowsersHasATarget(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	wantAllPages(t, crawl(t, "/"+contents, func(path string) (string, bool) {
 		w := get("GET", path, "text/html")
 		if !strings.HasPrefix(w.Header().Get("Content-Type"), "text/html") {
@@ -82,9 +81,7 @@ func TestEachLinkForBrowsersHasATarget(t *testing.T) {
 }
 
 func TestEachLinkInMarkdownHasATarget(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	load := func(path string) (string, bool) {
 		w := get("GET", path, "*/*")
 		if !isPage(path) && !strings.HasPrefix(path, "/llms") {
@@ -143,9 +140,7 @@ func TestTheSidebarShowsEachGroupOnceAboveItsPages(t *testing.T) {
 }
 
 func TestEachLinkOfTheStaticSiteHasATarget(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	dir := t.TempDir()
 	if err := WriteSite(dir); err != nil {
 		t.Fatal(err)

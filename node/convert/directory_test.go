@@ -21,6 +21,7 @@ import (
 	"mainstem/storage"
 	"mainstem/storage/datadir"
 	"mainstem/storage/raftlog"
+	"mainstem/test/tiers"
 )
 
 func names(dir string) []string { return slices.Sorted(slices.Values(must(vfs.Default.List(dir)))) }
@@ -57,9 +58,7 @@ func checkConverted(t *testing.T, path, name string) *storage.Engine {
 
 // Each node has applied another part of the log with the old rules.
 func TestReplicasGetTheOldResultsAndEqualBytes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	sums := map[storage.Sum][]string{}
 	for _, name := range []string{"applied", "unapplied", "wal", "boltdb", "received"} {
 		dir := unpack(t, name)
@@ -111,9 +110,7 @@ func convertOn(disk vfs.FS, dir string) error {
 }
 
 func TestCrashAtEachStep(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	t.Parallel()
 	dir := unpack(t, "wal")
 	before := fingerprint(dir)
@@ -148,9 +145,7 @@ func TestCrashAtEachStep(t *testing.T) {
 }
 
 func TestFullDiskAtEachStep(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	t.Parallel()
 	dir, refusals, interruptions := unpack(t, "wal"), 0, 0
 	before := fingerprint(dir)

@@ -15,6 +15,7 @@ import (
 
 	"mainstem/stream"
 	"mainstem/stream/subs"
+	"mainstem/test/tiers"
 )
 
 // receiver implements sender without a network, for tests with virtual time.
@@ -570,9 +571,7 @@ func TestABusyDomainDoesNotDelayOthersIfScansAreSlow(t *testing.T) {
 
 // One append causes a delivery for each of the 1,000 subscriptions of its stream.
 func TestAllSubscriptionsOfAStreamAreDelivered(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	synctest.Test(t, func(t *testing.T) {
 		const all = 1000
 		b, r := newFakeLog(), newReceiver(finish)

@@ -20,6 +20,7 @@ import (
 	"mainstem/storage/datadir"
 	"mainstem/storage/raftlog"
 	"mainstem/test/sim"
+	"mainstem/test/tiers"
 )
 
 const quarantine = "quarantine-test"
@@ -292,9 +293,7 @@ func withRunningMember(o recovery.Options) recovery.Options {
 var errCrash = errors.New("crashed")
 
 func TestApplyCompletesChangeAfterCrashAtEachStep(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for id, steps := range map[string][]string{
 		"n3": {"journal", "term", "configuration"},
 		"n2": {"journal", "quarantine"},

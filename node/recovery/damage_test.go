@@ -18,8 +18,8 @@ import (
 	"mainstem/node/recovery"
 	"mainstem/storage"
 	"mainstem/storage/datadir"
-	"mainstem/test/harness"
 	"mainstem/test/sim"
+	"mainstem/test/tiers"
 )
 
 // kinds are the files of a data directory. A node does not read late files completely when it
@@ -63,7 +63,7 @@ func flip(path string, data []byte, num, of int) error {
 
 // One of three nodes has a damaged file. The damage is found, and the node re-syncs.
 func TestDamageIsFoundAndRepairedByResync(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	for kind, k := range kinds {
 		for damage, apply := range damages {
 			t.Run(kind+" "+damage, func(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"mainstem/storage/raftlog"
 	"mainstem/stream"
 	"mainstem/test/sim"
+	"mainstem/test/tiers"
 )
 
 func send(t *testing.T, n *sim.Node, method, name string, h sim.Headers, body string, want int) {
@@ -142,9 +143,7 @@ func TestARecoveryExpiresAllLeasesIfEntriesMayBeLost(t *testing.T) {
 }
 
 func TestTheTTLAfterAnExpiryCountsFromTheFirstStart(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	restore := func(t *testing.T, c *sim.Cluster, dir datadir.Dir) {
 		r := restorationOf(t, c.Node("n1"))
 		c.Crash("n1")

@@ -24,8 +24,8 @@ import (
 	"mainstem/storage/datadir"
 	"mainstem/storage/raftlog"
 	"mainstem/storage/scrub"
-	"mainstem/test/harness"
 	"mainstem/test/sim"
+	"mainstem/test/tiers"
 )
 
 // storedFiles has a pattern for each file and folder that the stores create. TestEachSmallFileCanBeLost in package test
@@ -198,7 +198,7 @@ func hasOtherContent(older, path string) bool {
 }
 
 func TestLossOrOlderCopyOfEachFileIsHarmlessOrHasARemedy(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	for _, nodes := range []int{1, 3} {
 		for end, isKilled := range map[string]bool{"stopped": false, "killed": true} {
 			t.Run(fmt.Sprintf("%d %s", nodes, end), func(t *testing.T) {
@@ -212,7 +212,7 @@ func TestLossOrOlderCopyOfEachFileIsHarmlessOrHasARemedy(t *testing.T) {
 				})
 				for _, path := range h.paths(t) {
 					// Neither the members nor the kind of the stop matter for the files of Pebble.
-					if strings.Count(path, "/") > 1 && !strings.HasSuffix(path, ".json") && (nodes > 1 || !isKilled) && !harness.Soak() {
+					if strings.Count(path, "/") > 1 && !strings.HasSuffix(path, ".json") && (nodes > 1 || !isKilled) && !tiers.Includes(tiers.Soak) {
 						continue
 					}
 					t.Run(path+" lost", func(t *testing.T) { h.try(t, path, "") })
@@ -350,9 +350,7 @@ func TestMemberWithoutAnyStoreReturnsEmpty(t *testing.T) {
 
 // The inventory cannot show the loss if it is as old as the other parts, or if a release without it has written the directory.
 func TestLossIsFoundWithoutTheInventory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	h := record(t, 1, true)
 	for name, parts := range map[string][]string{
 		"lost":  {"log", "stable", "snapshots", "log stable", "log snapshots", "log stable snapshots"},
@@ -420,9 +418,7 @@ func TestBaseThatHasLostItsJournalHasLeftTheOldCluster(t *testing.T) {
 
 // The file DAMAGED only remembers a finding.
 func TestDamageIsFoundAgainWithoutItsMarker(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	h := record(t, 3, true)
 	h.scrub = func(c *scrub.Config) { c.Interval = 10 * time.Second }
 	h.with(t, func(t *testing.T, c *sim.Cluster, dir string) {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"mainstem/test/tiers"
 )
 
 func TestConfigurationPageIsUpToDate(t *testing.T) {
@@ -132,9 +134,7 @@ func samples(t *testing.T, s setting) (first, second string) {
 }
 
 func TestFlagsAndVariablesSetTheirFieldOnly(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for i, s := range ownSettings(new(Config)) {
 		t.Run(s.key, func(t *testing.T) {
 			first, second := samples(t, s)
@@ -214,9 +214,7 @@ func TestStreamAliasesCanBeDisabled(t *testing.T) {
 }
 
 func TestInvalidValuesAreRejectedByName(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	invalid := map[string][]string{
 		"text":           {"a\x00b", "a\nb"},
 		"HOST:PORT":      {"nowhere", "h:99999", "h:", ":-1", "a:b:c"},

@@ -13,12 +13,11 @@ import (
 	"mainstem/storage"
 	"mainstem/storage/objectstore"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 func TestChainRestoresDatabaseOfEachBackup(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	f := newFixture(t)
 	large := strings.Repeat("0123456789abcdef", 4096)
 	for i := range 400 {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mainstem/storage/objectstore"
+	"mainstem/test/tiers"
 )
 
 // impatientNode sends a response, and ends it if a minute passes in which less than 1 MiB is read.
@@ -50,9 +51,7 @@ func (s slowStore) Put(ctx context.Context, name string, content []byte) error {
 }
 
 func TestASlowStoreDoesNotEndABackup(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	f, part := newFixture(t), make([]byte, 256<<10)
 	for range objectBytes/len(part) + 8 {
 		copy(part, rand.Text())

@@ -11,14 +11,13 @@ import (
 	"github.com/hashicorp/raft-wal/segment"
 
 	"mainstem/internal/durable"
+	"mainstem/test/tiers"
 )
 
 // A flipped byte or a truncation of any file is detected or harmless. The exception is the last
 // write before a crash: damage looks the same as an incomplete write.
 func TestLogDetectsFlipsAndTruncations(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	const last, batch = 60, 4
 	cfg := testConfig(t)
 	l := openTestLog(t, cfg)

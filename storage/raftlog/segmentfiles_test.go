@@ -12,6 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/hashicorp/raft-wal/types"
 	"golang.org/x/sys/unix"
+
+	"mainstem/test/tiers"
 )
 
 // diskUsage returns the space that the files of a directory use on the disk.
@@ -34,9 +36,7 @@ func diskUsage(t *testing.T, dir string) (bytes int64) {
 // Each deletion of conflicting entries, which happens after a change of leader, starts a new
 // segment.
 func TestDeletedEndsUseLittleSpace(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	const segment, rounds = 8 << 20, 100
 	for name, restart := range map[string]bool{"without restarts": false, "with a restart after each": true} {
 		t.Run(name, func(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"mainstem/storage"
 	"mainstem/storage/scrub"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -153,9 +154,7 @@ func (n *node) count(t *testing.T, name, label string) (sum float64) {
 }
 
 func TestPassComparesWholeDatabaseAtLimitedRate(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, "a", "b", "c")
 		defer g.close()
@@ -184,9 +183,7 @@ func TestPassComparesWholeDatabaseAtLimitedRate(t *testing.T) {
 }
 
 func TestPassStartsOncePerInterval(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, "a", "b", "c")
 		defer g.close()
@@ -209,9 +206,7 @@ func TestPassStartsOncePerInterval(t *testing.T) {
 }
 
 func TestDamagedNodeIsFoundWithinOnePass(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for _, damaged := range []int{0, 2} { // the leader, and a follower
 		synctest.Test(t, func(t *testing.T) {
 			g := newGroup(t, "a", "b", "c")
@@ -234,9 +229,7 @@ func TestDamagedNodeIsFoundWithinOnePass(t *testing.T) {
 }
 
 func TestDifferenceWithoutMajorityIsCounted(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for name, prepare := range map[string]func(g *group){
 		"two nodes":              func(g *group) { g.nodes = g.nodes[:2] },
 		"the third node is down": func(g *group) { g.nodes[2].down = true },

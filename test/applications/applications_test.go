@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // steps change the applications as the changelog tells their authors to. Each release begins with none.
@@ -47,7 +48,7 @@ func TestNewServerAndLibraries(t *testing.T) {
 
 // TestOwnRelease is the control, which shows that the applications are those of the previous release.
 func TestOwnRelease(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	forEachLanguage(t, func(t *testing.T, install installer) {
 		source, program := harness.BuildPreviousRelease(t)
 		run(t, program, install(t, source, copyFolder(t, nil)))

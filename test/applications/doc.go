@@ -7,9 +7,9 @@
 // and node/admin-token is the token of an operator.
 //
 // TestNewServer uses the libraries of the previous release, and TestNewServerAndLibraries uses today's. TestOwnRelease is
-// the control, and needs the flag -release. Each has the subtests javascript, python and go:
+// the control, and is in the release tier. Each has the subtests javascript, python and go:
 //
-//	go test ./test/applications -e2e -run TestNewServer/python
+//	go test ./test/applications -run TestNewServer/python
 //
 // Between two releases, the applications do not change. If one fails, mend the product. If users gain from the break,
 // write its upgrade step into the changelog, and add the same edit to steps. The frameworks are the installed ones, so

@@ -11,6 +11,7 @@ import (
 	"mainstem/client"
 	"mainstem/httpapi/fastpath"
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // appendCount is sufficient for a client that uses several connections, also if a busy machine delays some bodies.
@@ -19,7 +20,7 @@ const appendCount = 6 * fastpath.TakeOverAfter
 var fastRequests = regexp.MustCompile(`(?m)^mainstem_http_fast_path_requests_total.*`)
 
 func TestAppendsOfRealClientsTakeTheFastPath(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	keyPath, token := newServerToken(t)
 	open, guarded := harness.StartCluster(t, 1).Nodes[0], harness.StartCluster(t, 1, "--auth-jwt-key", keyPath).Nodes[0]

@@ -10,11 +10,12 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // TestChat starts examples/chat as its README says, and uses it in Chromium. With -update, it writes the screenshots.
 func TestChat(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	bin, data := t.TempDir(), t.TempDir()
 	if err := os.Symlink(harness.Binary(t), filepath.Join(bin, "mainstem")); err != nil {
@@ -33,7 +34,7 @@ func TestChat(t *testing.T) {
 	dir := filepath.Join(harness.Root(t), "examples", "chat")
 	startProgram(t, variables(data, first, node), "npm", "start", "--prefix", dir).waitOutput(t, "Open http://"+first)
 
-	env := []string{"DATA_DIR=" + data, fmt.Sprint("SCREENSHOTS=", *update), fmt.Sprint("SOAK=", harness.Soak())}
+	env := []string{"DATA_DIR=" + data, fmt.Sprint("SCREENSHOTS=", *update), fmt.Sprint("SOAK=", tiers.Includes(tiers.Soak))}
 	p := startWithChromium(t, env, "chat.mjs", "http://"+first, "http://"+second, "http://"+node)
 	for _, step := range []string{
 		"the scripted model works", "answers continue and stop", "branches, approvals and overlaps work",

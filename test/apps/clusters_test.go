@@ -11,11 +11,12 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // TestAProxySpreadsUsersOverClusters runs the configuration and the scripts of docs/guides/several-clusters.md.
 func TestAProxySpreadsUsersOverClusters(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	harness.Need(t, "haproxy")
 	var nodes []*harness.Node

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const compactedRows = 1000
@@ -30,7 +31,7 @@ func startCompacting(t *testing.T, args ...string) *harness.Cluster {
 }
 
 func TestStreamDBAfterALongSleep(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	c := startCompacting(t)
 	startProgram(t, nil, "node", "compaction.mjs", c.Nodes[0].URL()).waitOutput(t, "all checks passed")
@@ -75,11 +76,11 @@ func expectRows(t *testing.T, client *harness.Client, name string, version int) 
 
 // The soak test has a million updates with 135 MB.
 func TestACompactedStreamStaysSmall(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	const databaseBytesMax = 16 << 20
 	versions := 20
-	if harness.Soak() {
+	if tiers.Includes(tiers.Soak) {
 		versions = 1000
 	}
 	c := startCompacting(t, "--mem-table-bytes", "2MiB")

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 var update = flag.Bool("update", false, "write the screenshots in docs/console and docs/chat")
@@ -24,8 +25,7 @@ func startConsole(t *testing.T, script string, c *harness.Cluster, env ...string
 	t.Helper()
 	env = append(env, "NODES="+strings.Join(c.URLs(), ","), "MAINSTEM="+harness.Binary(t), "SCRATCH="+t.TempDir(),
 		"TOKEN_FILE="+filepath.Join(c.Nodes[0].Dir, harness.AdminTokenFile))
-	env = append(env, fmt.Sprint("SCREENSHOTS=", *update), fmt.Sprint("SOAK=", harness.Soak()),
-		fmt.Sprint("SPEED=", harness.Speed()))
+	env = append(env, fmt.Sprint("SCREENSHOTS=", *update), fmt.Sprint("SOAK=", tiers.Includes(tiers.Soak)))
 	return startWithChromium(t, env, filepath.Join("console", script))
 }
 
@@ -40,43 +40,43 @@ func (p program) waitPassed(t *testing.T) {
 }
 
 func TestConsoleCreatesAndTailsStreams(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	startConsole(t, "streams.mjs", harness.StartCluster(t, 1)).waitPassed(t)
 }
 
 func TestConsoleCopesWithTabsReloadsAndDoubleClicks(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	startConsole(t, "everyday.mjs", harness.StartCluster(t, 1)).waitPassed(t)
 }
 
 func TestConsoleShowsChatsAnswersAndLabels(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	startConsole(t, "chats.mjs", harness.StartCluster(t, 1)).waitPassed(t)
 }
 
 func TestConsoleListsAndStopsRuns(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	startConsole(t, "runs.mjs", harness.StartCluster(t, 1)).waitPassed(t)
 }
 
 func TestConsoleShowsBacklogsAndPausesSubscriptions(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	startConsole(t, "subscriptions.mjs", harness.StartCluster(t, 1)).waitPassed(t)
 }
 
 func TestConsoleOpensTheManual(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	startConsole(t, "manual.mjs", harness.StartCluster(t, 1)).waitPassed(t)
 }
 
 func TestConsoleShowsAllPagesAndSurvivesItsNode(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	const token = "DS_CLUSTER__ADMIN_TOKEN=the-admin-token-of-this-test"
 	c := harness.NewCluster(t, 3, "--webhooks-allow", "127.0.0.0/8")
@@ -96,7 +96,7 @@ func TestConsoleShowsAllPagesAndSurvivesItsNode(t *testing.T) {
 }
 
 func TestConsoleShowsOnlyWhatIsPermitted(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	operator, path := harness.FreeAddr(t), filepath.Join(t.TempDir(), "keys.toml")
 	env := []string{"OPERATOR=http://" + operator}
@@ -121,7 +121,7 @@ func TestConsoleShowsOnlyWhatIsPermitted(t *testing.T) {
 }
 
 func TestConsoleBrowsesLongStreamsAndFolders(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	c := harness.StartCluster(t, 1)
 	replica := harness.NewNode(t, harness.Dir(t), "read-0")
@@ -131,7 +131,7 @@ func TestConsoleBrowsesLongStreamsAndFolders(t *testing.T) {
 }
 
 func TestConsoleSeparatesUsers(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	const secret = "the secret of the login provider in this test"
 	key, config := filepath.Join(t.TempDir(), "key.pem"), filepath.Join(t.TempDir(), "grants.toml")
@@ -151,14 +151,13 @@ scopes = ["read", "create", "append", "delete"]
 	startConsole(t, "users.mjs", c, "SECRET="+secret).waitPassed(t)
 }
 
-// With the flag -soak, the test has a million streams, follows 10,000 messages per second for one minute, and
-// checks times.
+// In the soak tier, the test has a million streams, and follows 10,000 messages per second for one minute.
 func TestConsoleUnderLoad(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	const folders, writers = 10, 200
 	streams, seconds := 2000, 2
-	if harness.Soak() {
+	if tiers.Includes(tiers.Soak) {
 		streams, seconds = 1_000_000, 60
 	}
 	c := harness.StartCluster(t, 1)
@@ -183,7 +182,7 @@ func TestConsoleUnderLoad(t *testing.T) {
 }
 
 func TestANodeServesTheManualUnlessStreamsUseItsPath(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	keyPath, _ := newServerToken(t)
 	guarded := harness.StartCluster(t, 1, "--auth-jwt-key", keyPath).Nodes[0].Client()
@@ -199,7 +198,7 @@ func TestANodeServesTheManualUnlessStreamsUseItsPath(t *testing.T) {
 }
 
 func TestConsoleIsOptionalAndHostsAreChecked(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	operator := harness.FreeAddr(t)
 	clients := harness.StartCluster(t, 1, "--console=false", "--allowed-hosts", "a.example", "--admin-addr", operator,

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // downloadMeter is a proxy that logs an event for each downloaded batch, with its size in Message and the number of
@@ -19,7 +19,7 @@ type downloadMeter struct {
 }
 
 func TestLaggingConsumersDownloadLittleMoreThanTheyHandle(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	scenes := map[string]func(scene){}
 	for _, callTime := range []time.Duration{time.Millisecond, 50 * time.Millisecond, time.Second} {
 		for _, mode := range []string{"shared-inline", "shared-offset", "exclusive-inline", "exclusive-offset"} {

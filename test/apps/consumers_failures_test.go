@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // pastGrace outlasts the five seconds that a worker gives a cancelled call.
@@ -18,7 +19,7 @@ const pastGrace = 7 * time.Second
 
 // One message kills the process of each call that contains it, until the handler gives up at its third crash.
 func TestBatchesNarrowDownAfterCrashes(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	cluster := harness.StartCluster(t, 1)
 	c := clusterClient(t, cluster)

@@ -17,6 +17,7 @@ import (
 
 	"mainstem/client"
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // mixedGroup is one subscription with a worker in each language.
@@ -50,13 +51,13 @@ func TestConsumersOfAllLanguagesShareASubscription(t *testing.T) {
 		processes = append(processes, startConsumerProcess(t, language))
 	}
 	newMixedGroup(t, cluster, urls, "calm").runWithoutFaults(processes)
-	newMixedGroup(t, cluster, urls, "bad").runWithFaults(processes, audit, harness.WithReleaseTier())
+	newMixedGroup(t, cluster, urls, "bad").runWithFaults(processes, audit, tiers.Includes(tiers.Release))
 	audit.check(t)
 }
 
 // The workers of the previous release are replaced one by one, and then the deploy is rolled back.
 func TestConsumersDeployBesideThePreviousRelease(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	harness.NeedHistory(t)
 	root, dir := harness.Root(t), t.TempDir()

@@ -6,10 +6,11 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 func TestAPageFollowsManyStreamsWhileItsNodeIsKilled(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3)
 	// The reads are parts of one request, which is a live reader too.

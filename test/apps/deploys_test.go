@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
-// TestRunsSurviveDeploysAndCrashes runs the servers of docs/guides/deploys.md. With -soak, it has more runs and faults at
+// TestRunsSurviveDeploysAndCrashes runs the servers of docs/guides/deploys.md. In the soak tier, it has more runs and faults at
 // other times, and also tries each language alone, and Next.js.
 func TestRunsSurviveDeploysAndCrashes(t *testing.T) {
 	fleets, runs, deploys, kills, seed := []string{"javascript,python"}, "8", "1", "1", int64(1)
-	if harness.Soak() {
+	if tiers.Includes(tiers.Soak) {
 		fleets = append(fleets, "javascript,javascript", "python,python", "nextjs,python")
 		runs, deploys, kills, seed = "20", "3", "5", time.Now().Unix()
 	}
@@ -42,24 +43,24 @@ func TestRunsSurviveDeploysAndCrashes(t *testing.T) {
 	}
 }
 
-// TestRunsSurviveTheirSurroundings runs Celery, and with -soak also Hono and uvicorn. TestNextjs has the other hosts.
+// TestRunsSurviveTheirSurroundings runs Celery, and in the soak tier also Hono and uvicorn. TestNextjs has the other hosts.
 func TestRunsSurviveTheirSurroundings(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	t.Run("celery", func(t *testing.T) {
 		harness.Need(t, "redis-server")
 		disturbSurroundings(t, "celery")
 	})
-	if harness.Soak() {
+	if tiers.Includes(tiers.Soak) {
 		t.Run("javascript,python", func(t *testing.T) { disturbSurroundings(t, "javascript,python") })
 	}
 }
 
 // disturbSurroundings runs some hosts of the guides through their orderly ends, a stalled store, outages of the model, and
-// a run that always crashes its server. With -soak, the faults last longer.
+// a run that always crashes its server. In the soak tier, the faults last longer.
 func disturbSurroundings(t *testing.T, kinds string, env ...string) {
 	stallSeconds, maxAttempts := "5", "2"
-	if harness.Soak() {
+	if tiers.Includes(tiers.Soak) {
 		stallSeconds, maxAttempts = "15", "4"
 	}
 	harness.Need(t, "sdk/python/.venv/bin/python")
@@ -79,7 +80,7 @@ func disturbSurroundings(t *testing.T, kinds string, env ...string) {
 
 // TestRunsContinueInFunctions also uses the key and the subscription of the guide.
 func TestRunsContinueInFunctions(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	harness.Need(t, "examples/chat/node_modules")
 	guide := fileText(t, filepath.Join(harness.Root(t), "docs", "guides", "deploys.md"))

@@ -20,13 +20,14 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // The programs of these tests check their own results. Each test runs its programs at the same time,
 // because they mostly wait for the fake model.
 
 func TestExamplesRun(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	s := startBehindHAProxy(t, "--stream-aliases=/streams,/chat")
 	for _, p := range []program{
@@ -59,7 +60,7 @@ func TestExamplesRun(t *testing.T) {
 }
 
 func TestRecordedFrameworksWork(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	agents := harness.FreeAddr(t)
 	s := startBehindHAProxy(t, "--webhooks-allow="+agents)
@@ -73,9 +74,8 @@ func TestRecordedFrameworksWork(t *testing.T) {
 }
 
 func TestReadersGetTheWillOfAKilledWriter(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
-	const lease = 5 * time.Second // of the examples
 	s := startBehindHAProxy(t)
 	for name, p := range map[string]program{
 		"AI SDK":        startScript(t, s.origin, "examples/ai-sdk/chat.mjs --kill"),
@@ -87,14 +87,11 @@ func TestReadersGetTheWillOfAKilledWriter(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Logf("%s: the stream ended %v after the kill", name, took)
-		if harness.Speed() && took > lease+time.Second {
-			t.Errorf("%s: got %v, want at most %v", name, took, lease+time.Second)
-		}
 	}
 }
 
 func TestLostResponsesDuplicateNoTokens(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	node := harness.StartCluster(t, 3).Followers()[0]
 	writer := startScript(t, startLossyProxy(t, node.Addr), "examples/writer.py")

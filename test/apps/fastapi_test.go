@@ -6,11 +6,12 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // TestFastAPI starts examples/fastapi with two workers, and uses it in Chromium.
 func TestFastAPI(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	python := harness.Need(t, "sdk/python/.venv/bin/python")
 	harness.NeedChromium(t)

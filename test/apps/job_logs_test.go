@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // noisyJob writes progress bars, CRLF and invalid UTF-8 until the file $0/end exists. It saves a copy in $0/$1.
@@ -20,7 +21,7 @@ const noisyJob = `{
 
 // TestLogsOfJobsAreWholeAndEnd runs examples/job-logs while the leader and one job are killed.
 func TestLogsOfJobsAreWholeAndEnd(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	harness.NeedChromium(t)
 	c, dir, addr := harness.StartCluster(t, 3), t.TempDir(), harness.FreeAddr(t)

@@ -9,11 +9,12 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // TestNextjs has one build for examples/nextjs and for the server of docs/guides/deploys.md.
 func TestNextjs(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	harness.NeedChromium(t) // before the build, which is expensive
 	build := buildNextjs(t)

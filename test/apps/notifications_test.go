@@ -6,11 +6,12 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // TestNotificationsArriveOnce uses examples/notifications in Chromium. One tab is offline for 90 s.
 func TestNotificationsArriveOnce(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	harness.NeedChromium(t)
 	harness.Need(t, "openssl")

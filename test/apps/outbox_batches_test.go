@@ -8,26 +8,31 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // backlog is a number of streams, each with the same number of rows.
 type backlog struct{ streams, rows int }
 
 func TestBatchesDrainABacklogTenTimesAsFast(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	size := backlog{4, 2000}
-	if harness.Speed() {
+	if tiers.Includes(tiers.Soak) {
 		size.rows = 25000
 	}
-	compareLedgerWith(t, "test/apps/outbox-single-rows.mjs", size, 10)
+	speedup := compareLedgerWith(t, "test/apps/outbox-single-rows.mjs", size)
+	if tiers.Includes(tiers.Soak) && speedup < 10 {
+		t.Errorf("got %.1f times the rate of single rows, want at least 10", speedup)
+	}
 }
 
-func TestBatchesAcrossStreamsAreFourTimesAsFast(t *testing.T) {
-	harness.ReleaseTier(t)
-	compareLedgerWith(t, "test/apps/outbox-single-streams.mjs", backlog{10_000, 4}, 4)
+func TestBatchesAcrossStreamsNeedATenthOfTheCommits(t *testing.T) {
+	tiers.Require(t, tiers.Release)
+	compareLedgerWith(t, "test/apps/outbox-single-streams.mjs", backlog{10_000, 4})
 }
 
-func compareLedgerWith(t *testing.T, baseline string, size backlog, speedup float64) {
+// compareLedgerWith checks that the example needs a tenth of the commits of a baseline. It returns the ratio of their rates.
+func compareLedgerWith(t *testing.T, baseline string, size backlog) float64 {
 	app := startOutboxApp(t)
 	app.fillStreams(size, nil)
 	app.query("ALTER TABLE ledger ADD at timestamptz DEFAULT clock_timestamp()")
@@ -49,9 +54,7 @@ func compareLedgerWith(t *testing.T, baseline string, size backlog, speedup floa
 	if commits > baseCommits/10 {
 		t.Errorf("got %.0f commits, want at most a tenth of %.0f", commits, baseCommits)
 	}
-	if harness.Speed() && rate < speedup*baseRate {
-		t.Errorf("got %.1f times the rate of the baseline, want at least %.0f", rate/baseRate, speedup)
-	}
+	return rate / baseRate
 }
 
 // slowLedger keeps each statement open, so that a killed worker leaves rows that are committed but not acknowledged. It
@@ -67,7 +70,7 @@ CREATE TRIGGER slow AFTER INSERT ON ledger EXECUTE FUNCTION watch();
 CREATE TRIGGER repeated BEFORE INSERT ON ledger FOR EACH ROW EXECUTE FUNCTION watch()`
 
 func TestBatchesStoreEachValidRowOnceThroughKills(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	t.Run("long streams", func(t *testing.T) { fillLedgerThroughKills(t, backlog{4, 5000}, 1234) })
 	t.Run("short streams", func(t *testing.T) { fillLedgerThroughKills(t, backlog{10_000, 4}, 3) })
 }

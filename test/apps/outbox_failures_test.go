@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // outboxApp is examples/outbox with its database and one node.
@@ -76,7 +77,7 @@ func restoreInPlace(t *testing.T, n *harness.Node, backups string) {
 }
 
 func TestOutboxKeepsDigitsAndIsolatesBadStreams(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	app := startOutboxApp(t)
 	relay, worker := app.start("relay.mjs"), app.start("projection.mjs")
 	app.add("VALUES ('big', 1, 1234567890123456789), ('gap', 1, 10), ('gap', 3, 20), ('gap', 2, 50)")
@@ -104,7 +105,7 @@ func TestOutboxKeepsDigitsAndIsolatesBadStreams(t *testing.T) {
 
 // A stopped backend is as silent as the host of a database that has failed over.
 func TestOutboxRelayLeavesASilentConnection(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	app := startOutboxApp(t)
 	app.start("relay.mjs")
 	app.add("VALUES ('ada', 1, 10)")
@@ -124,7 +125,7 @@ func TestOutboxRelayLeavesASilentConnection(t *testing.T) {
 
 // The test takes the steps, their order and their SQL from the page.
 func TestOutboxRestoreStepsKeepTheOrder(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	app, backups := startOutboxApp(t), t.TempDir()
 	app.install("history.sql")
 	relay := app.start("relay.mjs")
@@ -161,7 +162,7 @@ func TestOutboxRestoreStepsKeepTheOrder(t *testing.T) {
 
 // After an asynchronous failover, a new deposit takes the version of one that PostgreSQL has lost.
 func TestOutboxBlocksAReusedVersionAndIgnoresARepeatedEvent(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	app := startOutboxApp(t)
 	app.start("relay.mjs")
 	app.add("VALUES ('ada', 1, 10), ('ada', 2, 500), ('ada', 3, 1), ('ada', 2, 7), ('bob', 1, 10), ('bob', 1, 10), ('bob', 2, 5)")
@@ -173,7 +174,7 @@ func TestOutboxBlocksAReusedVersionAndIgnoresARepeatedEvent(t *testing.T) {
 
 // The test takes the command and the SQL of the erase from the page.
 func TestOutboxSurvivesEraseTrimAndRebuild(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	app := startOutboxApp(t)
 	relay := app.start("relay.mjs")
 	app.start("projection.mjs")

@@ -12,6 +12,7 @@ import (
 
 	"mainstem/client"
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 func TestDocumentedOutboxIsTheExample(t *testing.T) {
@@ -25,7 +26,7 @@ func TestDocumentedOutboxIsTheExample(t *testing.T) {
 }
 
 func TestOutboxSurvivesKillsOfRelayWorkerLeaderAndPostgres(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	db, cluster := startPostgres(t), harness.StartCluster(t, 3)
 	db.query(fileText(t, filepath.Join(harness.Root(t), "examples", "outbox", "schema.sql")))
@@ -102,7 +103,7 @@ func startPostgres(t *testing.T) *postgres {
 		t.Fatal(err)
 	}
 	db.control("init", "-o", "--username=postgres --auth=trust --encoding=UTF8 --no-sync")
-	db.control("start", "-o", fmt.Sprintf("-c fsync=%t -h '' -k %s", harness.Speed(), db.dir))
+	db.control("start", "-o", fmt.Sprintf("-c fsync=%t -h '' -k %s", tiers.Includes(tiers.Soak), db.dir))
 	t.Cleanup(func() { db.control("stop", "--mode=immediate") })
 	return db
 }

@@ -12,10 +12,11 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 func TestPagesSurviveARestartAndA502(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	addr := harness.FreeAddr(t)
 	keyPath, token := newServerToken(t)

@@ -4,10 +4,11 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 func TestPagesOfOtherOriginsFollowPositions(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	keyPath, token := newServerToken(t)
 	c := harness.StartCluster(t, 1, "--auth-jwt-key", keyPath)

@@ -9,23 +9,24 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // keepConnections prevents that a reader moves to another node before its node is killed.
 const keepConnections = "--sse-reconnect-interval=1h"
 
 func TestReadersSurviveKillsBehindHAProxy(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	rounds := 2
-	if harness.Soak() {
+	if tiers.Includes(tiers.Soak) {
 		rounds = 10
 	}
 	killNodesOfReaders(t, startBehindHAProxy(t, keepConnections), rounds)
 }
 
 func TestReadersSurviveKillsBehindNginx(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	killNodesOfReaders(t, startBehindNginx(t, keepConnections), 1)
 }
@@ -94,7 +95,7 @@ func waitSSEReaders(t *testing.T, s site, want int) map[*harness.Node]int {
 
 // TestHTTP2ReaderNeedsHelperOnlyAfterKill checks the reason why HTTP/2 is not the default; see docs/design/http.md.
 func TestHTTP2ReaderNeedsHelperOnlyAfterKill(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	pem := writeCertificateAndKey(t)
 	n := harness.NewCluster(t, 1, keepConnections,
@@ -112,14 +113,14 @@ func TestHTTP2ReaderNeedsHelperOnlyAfterKill(t *testing.T) {
 }
 
 func TestFetchOfThePackageDeliversOnceAfterEveryByte(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	n := harness.StartCluster(t, 1).Nodes[0]
 	startProgram(t, nil, "node", "resuming.mjs", n.URL()).waitOutput(t, "all checks passed")
 }
 
 func TestWebExampleSurvivesReloadAndKill(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	s, addr := startBehindHAProxy(t, keepConnections), harness.FreeAddr(t)
 	_, port, _ := net.SplitHostPort(addr)

@@ -16,6 +16,7 @@ import (
 
 	"mainstem/client"
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // workerRecipe is a program of a guide that prints each message. The messages contain the markers m1, m2 and so on.
@@ -50,7 +51,7 @@ var (
 )
 
 func TestWorkerRecipesSurviveEraseTrimRestoreAndRebuild(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	t.Parallel()
 	for name, recipe := range workerRecipes {
 		t.Run(name, func(t *testing.T) {
@@ -138,7 +139,7 @@ func awaitIdle(t *testing.T, n *harness.Node, subscription string) {
 }
 
 func TestFoldRecipeSurvivesEraseTrimRestoreAndRebuild(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	node, backups := harness.StartCluster(t, 1).Leader(), t.TempDir()
 	workerRecipe{guide: "consumer-recipes.md", file: "totals.mjs"}.start(t, node)
@@ -164,7 +165,7 @@ func TestFoldRecipeSurvivesEraseTrimRestoreAndRebuild(t *testing.T) {
 }
 
 func TestEnvelopeRecipeStoresNoBaggage(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	node, dir := harness.StartCluster(t, 1).Leader(), t.TempDir()
 	writeScript(t, dir, "setup.mjs", codeBlock(t, "envelopes.md", "setup.mjs"))
@@ -177,7 +178,7 @@ func TestEnvelopeRecipeStoresNoBaggage(t *testing.T) {
 }
 
 func TestEventLogSurvivesEraseTrimRestoreAndRebuild(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	node, backups := harness.StartCluster(t, 1).Leader(), t.TempDir()
 	c := clientOf(t, node)
@@ -222,7 +223,7 @@ func TestEventLogSurvivesEraseTrimRestoreAndRebuild(t *testing.T) {
 }
 
 func TestNotificationsSurviveEraseTrimRestoreAndRebuild(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	node, backups := harness.StartCluster(t, 1).Leader(), t.TempDir()
 	send := func(id string) program {
@@ -253,7 +254,7 @@ func TestNotificationsSurviveEraseTrimRestoreAndRebuild(t *testing.T) {
 
 // A job log has no consumer, so there is nothing to rebuild.
 func TestJobLogsSurviveEraseTrimAndRestore(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	node, dir, backups := harness.StartCluster(t, 1).Leader(), t.TempDir(), t.TempDir()
 	if err := os.Symlink(harness.Binary(t), filepath.Join(dir, "mainstem")); err != nil {

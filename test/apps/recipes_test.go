@@ -15,6 +15,7 @@ import (
 
 	"mainstem/client"
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const recipeCrashes = 3
@@ -41,7 +42,7 @@ func (l deadLetter) isAbout(name string, index int) bool {
 var longName = "photos/" + strings.Repeat("n", 1010)
 
 func TestDeadLetterRecipeGivesUpOnlyOnPoisonMessages(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	t.Parallel()
 	for _, language := range []string{"javascript", "python", "go"} {
 		t.Run(language, func(t *testing.T) {
@@ -56,7 +57,7 @@ func TestDeadLetterRecipeGivesUpOnlyOnPoisonMessages(t *testing.T) {
 }
 
 func TestRedriveRunsOnlyTheMessageOfItsLetter(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	t.Parallel()
 	for _, language := range []string{"javascript", "python", "go"} {
 		t.Run(language, func(t *testing.T) {

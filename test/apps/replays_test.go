@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // Restored copies have no message IDs, like streams after seven days, and consumers get all their events again.
@@ -147,7 +148,7 @@ func TestJobLogsEndVisiblyAfterARestore(t *testing.T) {
 }
 
 func TestOpenPagesAreRightOrSaySoAfterARestore(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	n, backups := harness.StartCluster(t, 1).Leader(), t.TempDir()
 	notify := func(ids ...string) {

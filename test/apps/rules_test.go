@@ -4,10 +4,11 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 func TestOfficialClientStartsBeforeItsStream(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	n := harness.NewNode(t, harness.Dir(t), "n1")
 	n.Args = []string{"--long-poll-timeout", "200ms"}

@@ -4,10 +4,11 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 func TestOfficialPackagesWorkPastTheirThresholds(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	node := harness.StartCluster(t, 1, "--sse-reconnect-interval=1300ms", "--sse-keep-alive=100ms", "--long-poll-timeout=300ms").Leader()
 	var programs []program

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // startBehindTraefik starts one node, and Traefik with the configuration of the examples. Two of the
@@ -36,7 +37,7 @@ func startBehindTraefik(t *testing.T) (n *harness.Node, origin string) {
 }
 
 func TestTraefikPassesNamesAndEventsUnchanged(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	n, origin := startBehindTraefik(t)
 	client, direct, text := harness.NewClient(origin), n.Client(), harness.Headers("Content-Type", "text/plain")

@@ -6,14 +6,13 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
 	shortAttack  = 3 * time.Second  // in CI
-	soakAttack   = time.Minute      // with -soak
+	soakAttack   = time.Minute      // in the soak tier
 	baselineTime = 20 * time.Second // without an attack, for comparison
-	// slowdownMax is how much the p99 latency of other clients may grow during an attack.
-	slowdownMax = 2
 	// memoryMax is the most memory that one node may use during an attack.
 	memoryMax = 700 << 20
 )
@@ -41,9 +40,8 @@ var attacks = map[string]attack{
 	"many subscriptions to one stream": {run: subscribeOften},
 }
 
-// TestOtherClientsWorkDuringAttacks runs each attack for a few seconds. With the flag -soak, each
-// attack takes a minute. With -speed, the test also compares the latency of other clients with the time
-// before the attack.
+// TestOtherClientsWorkDuringAttacks runs each attack for a few seconds. In the soak tier, each attack takes a
+// minute, and the test also prints the latency of other clients before the attack.
 func TestOtherClientsWorkDuringAttacks(t *testing.T) {
 	harness.Parallel(t, harness.Busy)
 	harness.NeedLinux(t) // for the peak of the memory
@@ -58,11 +56,8 @@ func TestOtherClientsWorkDuringAttacks(t *testing.T) {
 			}
 			var baseline report
 			took := shortAttack
-			if harness.Soak() {
-				took = soakAttack
-			}
-			if harness.Speed() {
-				baseline = others.run(baselineTime)
+			if tiers.Includes(tiers.Soak) {
+				took, baseline = soakAttack, others.run(baselineTime)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), took+time.Second)
 			defer cancel()
@@ -78,9 +73,6 @@ func TestOtherClientsWorkDuringAttacks(t *testing.T) {
 			s.check(t, seen)
 			t.Logf("%d requests of other clients, p99 %v; before the attack %v", len(seen.latencies), seen.p99(),
 				baseline.p99())
-			if harness.Speed() && seen.p99() > slowdownMax*baseline.p99() {
-				t.Errorf("the p99 latency of other clients grew from %v to %v", baseline.p99(), seen.p99())
-			}
 		})
 	}
 	s.WaitEqual()

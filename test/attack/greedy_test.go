@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // In a userRequest, {user} stands for the name of the user, and {n} for a number.
@@ -149,7 +150,7 @@ func (u *user) createStreams(t *testing.T, folder string, n int) {
 func (u *user) prepareGreed(t *testing.T, kinds map[string]userRequest) {
 	t.Helper()
 	streams := 1000
-	if harness.Soak() {
+	if tiers.Includes(tiers.Soak) {
 		streams = 10_000 // the most that one request scans
 	}
 	u.createStreams(t, "many", streams)

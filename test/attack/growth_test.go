@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -37,11 +38,8 @@ type cost struct {
 // TestLoadsFitIntoAContainerAndGrowLinearly runs each load on a new node, at its usual size and at ten
 // times that size.
 func TestLoadsFitIntoAContainerAndGrowLinearly(t *testing.T) {
-	harness.Require(t)
+	tiers.Require(t, tiers.Soak)
 	harness.NeedLinux(t) // for the peak of the memory
-	if !harness.Soak() {
-		t.Skip("takes minutes; run make soak-attack")
-	}
 	for name, l := range loads {
 		t.Run(name, func(t *testing.T) {
 			usual, large := measure(t, l, l.usual), measure(t, l, 10*l.usual)

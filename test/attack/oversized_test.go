@@ -9,11 +9,12 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // TestASmallNodeRefusesOversizedRequests sends each route with a body its most expensive list, and a body above every limit.
 func TestASmallNodeRefusesOversizedRequests(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.NeedLinux(t)
 	const memoryBytes, clients, group = 768 << 20, 64, "/v1/stream/__ds/subscriptions/g"
 	s := newTarget(t, 1, harness.Container(t, memoryBytes)...)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // target is a cluster with production settings, and the credentials of its clients.
@@ -62,7 +63,7 @@ func newTarget(t *testing.T, nodes int, wrap ...string) *target {
 // so only the soak keeps its default. Beside other suites, a node can get less than a tenth of a processor.
 func newCluster(t *testing.T, nodes int, args ...string) *harness.Cluster {
 	t.Helper()
-	if !harness.Soak() {
+	if !tiers.Includes(tiers.Soak) {
 		args = append(args, "--submit-timeout", patience.String())
 	}
 	return harness.NewCluster(t, nodes, args...)

@@ -20,11 +20,12 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
 	greedyConnections = 500
-	// greedyTime is the shortest duration of each kind of request with -soak, and of their mixture.
+	// greedyTime is the shortest duration of each kind of request in the soak tier, and of their mixture.
 	greedyTime = 3 * time.Second
 	// modestSamplesMin extends it. The p99 of fewer than 100 requests would be their maximum.
 	modestSamplesMin = 101
@@ -53,7 +54,7 @@ max_total_bytes = "220MiB"
 `
 
 // TestAGreedyUserDoesNotHoldUpAnother lets one signed-in user send all kinds of requests as fast as possible, while
-// another one works. With the flag -soak, each kind also runs alone. The test prints the latency, which depends on the machine.
+// another one works. In the soak tier, each kind also runs alone. The test prints the latency, which depends on the machine.
 func TestAGreedyUserDoesNotHoldUpAnother(t *testing.T) {
 	if phase := os.Getenv(phaseVariable); phase != "" {
 		actGreedily(t, phase)
@@ -80,7 +81,7 @@ func TestAGreedyUserDoesNotHoldUpAnother(t *testing.T) {
 	ann.createStreams(t, "shown", 1)
 	ann.createStreams(t, "s", 100)
 	phases := []string{allKinds}
-	if harness.Soak() {
+	if tiers.Includes(tiers.Soak) {
 		phases = slices.Sorted(maps.Keys(greedyPhases()))
 	}
 	for _, name := range phases {
@@ -138,8 +139,7 @@ func greedyPhases() map[string][]userRequest {
 // startGreed starts the process of the greedy user, and returns when it sends requests.
 func (u *user) startGreed(t *testing.T, phase string) (stop func()) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^TestAGreedyUserDoesNotHoldUpAnother$",
-		fmt.Sprint("-soak=", harness.Soak()))
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^TestAGreedyUserDoesNotHoldUpAnother$")
 	cmd.Env = append(os.Environ(), phaseVariable+"="+phase, urlVariable+"="+u.base, tokenVariable+"="+u.token,
 		fmt.Sprint(countVariable, "=", u.streams))
 	in, inErr := cmd.StdinPipe()
@@ -175,7 +175,7 @@ func actGreedily(t *testing.T, phase string) {
 	}
 	fmt.Println("started")
 	_, _ = io.Copy(io.Discard, os.Stdin) // Each end of the input ends the phase.
-	if harness.Soak() {
+	if tiers.Includes(tiers.Soak) {
 		// A request with two scans waits twice behind the other requests of its user, which can outlast the phase.
 		select {
 		case <-served.Done():
@@ -217,7 +217,7 @@ func (u *user) work(t *testing.T, d time.Duration) map[string]report {
 		unfinished.Add(1)
 		running.Go(func() {
 			var own report
-			for more := true; more; more = time.Now().Before(end) || harness.Soak() && unfinished.Load() > 0 {
+			for more := true; more; more = time.Now().Before(end) || tiers.Includes(tiers.Soak) && unfinished.Load() > 0 {
 				start := time.Now()
 				if err := step(); err != nil {
 					own.failures = append(own.failures, err.Error())

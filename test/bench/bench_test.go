@@ -15,17 +15,26 @@ import (
 )
 
 var (
-	sectionPattern = flag.String("sections", "", "pattern for the titles of the sections to measure, with _ in place of a space")
+	sectionPattern = flag.String("bench-sections", "", "pattern for the titles of the sections to measure, with _ in place of a space")
 	pagePath       = flag.String("out", "", "absolute path of the page (default docs/benchmarks.md)")
 )
+
+// requireBenchmarks skips a benchmark unless the flag -bench-sections is given, even if it is empty. No tier includes them.
+func requireBenchmarks(t *testing.T) {
+	t.Helper()
+	given := false
+	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "bench-sections" })
+	if !given {
+		t.Skip("run make bench")
+	}
+	harness.Require(t)
+}
 
 // TestBenchmarks measures the selected sections, and replaces them on the page and their figures in the README. With
 // -short, it only checks that all loads run. After a check, without root, without one of the servers, or with selected
 // rows, it only prints the results.
 func TestBenchmarks(t *testing.T) {
-	if !harness.EndToEnd() {
-		t.Skip("run make bench")
-	}
+	requireBenchmarks(t)
 	rounds := roundsOr(3)
 	if testing.Short() {
 		rounds = roundsOr(1)

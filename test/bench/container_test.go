@@ -15,13 +15,12 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // The writers repeat nothing, so each refusal fails the test. So does each token that a reader misses.
 func TestANodeWith256MiBCarries300Answers(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("takes ten minutes; run make soak-memory")
-	}
+	tiers.Require(t, tiers.Soak)
 	const tokens, duration = 400, 10 * time.Minute
 	wrap := harness.Container(t, 256<<20)
 	n := harness.NewNode(t, harness.Dir(t), "a")
@@ -47,16 +46,14 @@ func TestANodeWith256MiBCarries300Answers(t *testing.T) {
 	}
 	peak, err := n.PeakMemory()
 	t.Logf("%d answers; the highest resident memory was %d MiB (%v)", received.Load()/tokens, peak>>20, err)
-	if due := int64(len(answers)) * int64(duration/tokenInterval); harness.Speed() && received.Load() < due*9/10 {
+	if due := int64(len(answers)) * int64(duration/tokenInterval); received.Load() < due*9/10 {
 		t.Errorf("the readers received %d of about %d tokens; the node did not keep up", received.Load(), due)
 	}
 }
 
 // Each node gets two writers with the largest appends. A refusal is allowed, but not the end of a node.
 func TestANodeWith256MiBSurvivesTheLargestAppends(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("measures memory; run make soak-memory")
-	}
+	tiers.Require(t, tiers.Soak)
 	const appendsOfWriter = 5
 	wraps := [][]string{harness.Container(t, 256<<20), harness.Container(t, 256<<20), harness.Container(t, 256<<20)}
 	c := harness.NewCluster(t, len(wraps))
@@ -103,9 +100,7 @@ func TestANodeWith256MiBSurvivesTheLargestAppends(t *testing.T) {
 
 // The leader restarts before the members return, so it also applies the large entries again.
 func TestANodeWith256MiBLeadsThreeMembersThatAreBehind(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("measures memory; run make soak-memory")
-	}
+	tiers.Require(t, tiers.Soak)
 	const appends, members = 20, 3
 	wrap, dir := harness.Container(t, 256<<20), harness.Dir(t)
 	leader := harness.NewNode(t, dir, "leader")

@@ -15,7 +15,7 @@ import (
 
 	"mainstem/client"
 	"mainstem/cmd/mainstem/bench"
-	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 var soakFor = flag.Duration("soak-for", 30*time.Minute, "length of the soak test with everything on")
@@ -77,9 +77,7 @@ func startWithRule(t *testing.T, program string) running {
 }
 
 func TestEverythingOnLevelsOff(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("takes half an hour; run make soak-everything")
-	}
+	tiers.Require(t, tiers.Soak)
 	const maxMemoryMiB = 512
 	load, nodes := pipelineRow(everythingOn), server{nodesWithRule, starter(nodesWithRule, "")}
 	peak := alternate(t, load, 1, nodes)[0]

@@ -6,14 +6,12 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
-
-	"mainstem/test/harness"
 )
 
 // TestCompareWithTier measures appends with and without the tier, and fails if they lose more than 10 %. The tier
 // uploads during the measurement. Its folder is in memory, because a real store does not use the disk of a node.
 func TestCompareWithTier(t *testing.T) {
-	harness.Require(t)
+	requireBenchmarks(t)
 	table := "| load | server | without the tier | with the tier | ratio (range of the rounds) |\n|---|---|---|---|---|\n"
 	for _, at := range []struct{ row, server string }{{"16 writers", oneNode}, {"256 writers", oneNode},
 		{"64 writers", threeNodes}, {"batches of 100 messages, 4 writers", oneNode}, {"64 KiB, 8 writers", oneNode}} {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // The size of the load. A machine with two processors can handle it, so that faults meet a busy
@@ -36,7 +37,7 @@ const (
 	catchUpPause  = 8 * time.Millisecond
 	ownerPause    = 40 * time.Millisecond
 
-	// sharedSlowdown lengthens the pauses without -soak, when other tests run at the same time.
+	// sharedSlowdown lengthens the pauses below the soak tier, when other tests run at the same time.
 	sharedSlowdown = 4
 )
 
@@ -166,7 +167,7 @@ func (c *clients) stopped() bool {
 
 // pause waits for a time, or until the clients must stop.
 func (c *clients) pause(d time.Duration) {
-	if !harness.Soak() {
+	if !tiers.Includes(tiers.Soak) {
 		d *= sharedSlowdown
 	}
 	select {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -29,7 +30,7 @@ const (
 // damage must have no effect. If the node refuses to start, the test removes its data, as an
 // operator would. Clients must not notice any of this.
 func TestDamagedAndOldDisksLoseNothing(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	p := require(t)
 	cluster := newCluster(t)
 	cluster.Start()

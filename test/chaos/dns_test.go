@@ -14,6 +14,7 @@ import (
 	"github.com/miekg/dns"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // noResponse is the response code of a name server that is down.
@@ -22,7 +23,7 @@ const noResponse = -1
 // TestFailoverNeedsNoDNS kills the leader during a DNS outage. The nodes know each other only by name. Both survivors
 // must accept writes, so one of them has to open a connection for forwarding.
 func TestFailoverNeedsNoDNS(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	p := require(t)
 	needNamespaces(t)
 	harness.Need(t, "unshare")

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -21,7 +22,7 @@ const (
 // disk was full before it could react. It must log the reason, and the other nodes must continue.
 // With free space, all nodes must recover.
 func TestFullDiskLosesNothing(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	p := require(t)
 	rig := newPowerRig(t, p, 3, smallMegabytes)
 	for n := range p.pick(1, 3) {

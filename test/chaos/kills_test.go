@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -24,7 +25,7 @@ const (
 // so the faults are faster than power failures. They find errors in elections, retries, sessions,
 // read indexes and live reads.
 func TestKillsAndFreezesLoseNothing(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	p := require(t)
 	cluster := newCluster(t)
 	cluster.Start()

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // seed is the seed of the run. All tests use it, each with its own stream of random numbers.
@@ -24,11 +25,11 @@ type plan struct {
 	rand *rand.Rand // for the goroutine of the test
 }
 
-// require skips the test unless the flag -e2e is set. A slice of the faults then runs, or all with -soak.
+// require begins an end-to-end test. It runs a slice of the faults, or all of them in the soak tier.
 func require(t *testing.T) plan {
 	t.Helper()
 	harness.Parallel(t, harness.Busy)
-	p := plan{all: harness.Soak(), seed: *seed}
+	p := plan{all: tiers.Includes(tiers.Soak), seed: *seed}
 	stream := uint64(0)
 	for _, b := range []byte(t.Name()) {
 		stream = stream*31 + uint64(b)
@@ -60,7 +61,7 @@ var total = struct {
 
 func TestMain(m *testing.M) {
 	code := m.Run()
-	if harness.EndToEnd() && (code != 0 || testing.Verbose()) {
+	if tiers.Explicit() && (code != 0 || testing.Verbose()) {
 		printTotal(code)
 	}
 	os.Exit(code)

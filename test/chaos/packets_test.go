@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -19,7 +20,7 @@ const (
 // TestUnreliableNetworkLosesNothing delays, reorders, duplicates and drops packets between all
 // nodes and clients, or only packets to and from one node.
 func TestUnreliableNetworkLosesNothing(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	p := require(t)
 	needSwitch(t)
 	cluster := newCluster(t)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -21,7 +22,7 @@ const (
 // TestPartitionsLoseNothing blocks links between the nodes in all combinations. Clients can reach
 // all nodes. A node in a minority must not return stale data as current.
 func TestPartitionsLoseNothing(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	p := require(t)
 	needNamespaces(t)
 	cluster := newCluster(t)

@@ -4,13 +4,13 @@ import (
 	"testing"
 	"time"
 
-	"mainstem/test/harness"
+	"mainstem/test/tiers"
 	"mainstem/test/writers"
 )
 
 // TestPowerCutsKeepWhatRetentionKeeps cuts the power while trims release medium-sized appends from kept segments.
 func TestPowerCutsKeepWhatRetentionKeeps(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	p := require(t)
 	rig := newPowerRigWith(t, p, 3, diskMegabytes, writers.WriteOnceFlag, "--raft-segment-bytes=1MiB")
 	s := rig.suite

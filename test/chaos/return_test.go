@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -53,7 +54,7 @@ func hasRestored(n *harness.Node, before dataFiles) bool {
 // no room for two databases. The power fails after each step of its return. Nothing may be lost, the voter needs no command,
 // and no request may get 507.
 func TestAnAbsentMemberReturnsToATightDisk(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	p := require(t)
 	// A member that starts again continues with the next step.
 	t.Run("all steps", func(t *testing.T) { checkReturn(t, p, returnSteps) })

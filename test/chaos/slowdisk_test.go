@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -25,7 +26,7 @@ const (
 // must continue with a slow follower. If the disk of the leader hangs, appends must continue at the
 // latest when the disk works again.
 func TestSlowAndHungDisksLoseNothing(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	p := require(t)
 	harness.NeedLinux(t)
 	harness.Need(t, "strace")

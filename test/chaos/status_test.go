@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -71,7 +72,7 @@ func summaryOf(n *harness.Node) (summary, error) {
 // TestFailedTransfersAndOutagesLoseNothing repeats a transfer of the leadership to a follower whose disk hangs. It also stops
 // all writes until each node reports it.
 func TestFailedTransfersAndOutagesLoseNothing(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	p := require(t)
 	rig := newPowerRig(t, p, 3, diskMegabytes)
 	rig.suite.round(0, func(c *clients) {

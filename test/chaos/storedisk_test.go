@@ -9,11 +9,12 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // TestFullDiskOfAStoreStopsNewData fills the disk of one store. The disk of the data directory has room.
 func TestFullDiskOfAStoreStopsNewData(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	require(t)
 	for _, store := range []string{"log", "database", "snapshots", "stable"} {
 		t.Run(store, func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -24,10 +25,7 @@ const (
 // TestAClusterWorksOnThrottledDisks delays each fsync of all nodes from their first start on. With the default settings, they
 // must create a cluster, and replace a leader that is killed, one that is frozen and one that stops.
 func TestAClusterWorksOnThrottledDisks(t *testing.T) {
-	harness.ReleaseTier(t)
-	if !require(t).all {
-		t.Skip("needs -soak; package consensus has these cases in virtual time")
-	}
+	tiers.Require(t, tiers.Soak) // Package consensus has these cases in virtual time.
 	harness.NeedLinux(t)
 	harness.Need(t, "strace")
 	c := harness.NewCluster(t, 3)
@@ -71,7 +69,7 @@ func TestAClusterWorksOnThrottledDisks(t *testing.T) {
 // TestAThrottledLeaderHandsOver delays each fsync of the leader under load. It must transfer the leadership, and then
 // serve as a follower on the same disk.
 func TestAThrottledLeaderHandsOver(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	p := require(t)
 	harness.NeedLinux(t)
 	harness.NeedRoot(t)

@@ -13,6 +13,7 @@ import (
 
 	"mainstem/internal/durable"
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // TestRestartAfterAFailedWriteLosesNothing lets the kernel fail a write. An error from strace would leave the pages marked
@@ -69,7 +70,7 @@ func TestRestartAfterAFailedWriteLosesNothing(t *testing.T) {
 
 // TestStoresCanBeMountPoints gives each store its own file system, and re-syncs a member, which cannot move these folders.
 func TestStoresCanBeMountPoints(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	require(t)
 	c := harness.NewCluster(t, 3)
 	n, stores := c.Nodes[2], []string{"database", "log", "snapshots", "stable"}

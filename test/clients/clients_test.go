@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -15,7 +16,7 @@ const (
 )
 
 func TestTypeScriptClient(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3, append(longElectionTimeouts, suiteArgs...)...)
 	follower := c.Followers()[0]

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -49,7 +50,7 @@ func TestConformanceSingleNode(t *testing.T) {
 }
 
 func TestConformanceFollower(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	c := harness.StartCluster(t, 3, append(longElectionTimeouts, suiteArgs...)...)
 	follower := c.Followers()[0]
@@ -61,7 +62,7 @@ func TestConformanceFollower(t *testing.T) {
 }
 
 func TestConformanceRoundRobin(t *testing.T) {
-	harness.Basic(t, harness.Busy)
+	harness.Quick(t, harness.Busy)
 	c := harness.StartCluster(t, 3, suiteArgs...)
 	proxy := harness.StartProxy(t, c.URLs())
 	runConformanceTests(t, proxy.URL)

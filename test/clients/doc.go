@@ -1,3 +1,3 @@
 // Package clients runs the conformance suite of the protocol, and the clients of others in TypeScript, Ruby and Java,
-// against real nodes. It needs the flag -e2e.
+// against real nodes.
 package clients

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -21,7 +22,7 @@ const (
 
 // TestGeneratedClients runs the scripts and the Java code of other-languages.md. Maven downloads the generator.
 func TestGeneratedClients(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	harness.Need(t, "javac")
 	harness.Need(t, "mvn")

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -34,7 +35,7 @@ type pageResult struct {
 // another origin than the server. A page with an origin that the server does not allow must get no
 // access.
 func TestTypeScriptClientWithAPIKey(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	pages := startPageServer(t)
 	c, key := startWithAPIKey(t, 3, "create,append,read,delete,admin",

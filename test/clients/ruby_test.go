@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -26,7 +27,7 @@ const (
 // TestRubyClient runs test/ruby/rails.rb, which sends the requests of the Ruby client and the Rails
 // gem to a follower. Meanwhile, the test kills the leader.
 func TestRubyClient(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	harness.Need(t, "ruby")
 	c, key := startWithAPIKey(t, 3, "create,append,read,delete,admin")

@@ -12,10 +12,11 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 func TestSSEClientResumesAfterEveryByte(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	n := harness.StartCluster(t, 1).Nodes[0]
 	if out := runNode(t, clientTimeout, nil, "cut.mjs", n.URL()); out.err != nil {
@@ -24,7 +25,7 @@ func TestSSEClientResumesAfterEveryByte(t *testing.T) {
 }
 
 func TestSSEClientResumesAfterItsNodeIsKilled(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	n := harness.StartCluster(t, 1).Nodes[0]
 	harness.Need(t, clientPackages)
@@ -43,7 +44,7 @@ func TestSSEClientResumesAfterItsNodeIsKilled(t *testing.T) {
 }
 
 func TestSSEConnectionIsResetWithinAnEvent(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	n := harness.StartCluster(t, 1, "--slow-reader-timeout=1s").Nodes[0]
 	send := func(method, path, body string) io.Reader {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 func TestTheChartNeverRendersAnOpenNodeByAccident(t *testing.T) {
@@ -48,7 +48,7 @@ func TestTheChartNeverRendersAnOpenNodeByAccident(t *testing.T) {
 
 // Only a real API server answers lookup.
 func TestUpgradesKeepTheKeyAndAddNone(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	c := startAPIServer(t, "kube-apiserver")
 	t.Setenv("KUBECONFIG", c.path("kubeconfig"))
 	t.Setenv("PATH", *tools+":"+os.Getenv("PATH"))

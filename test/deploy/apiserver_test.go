@@ -7,7 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // applicable returns the rendered objects that the API server can check: it omits objects of the
@@ -36,7 +36,7 @@ func applicable(t *testing.T, rendered string, hooks bool, existing ...string) s
 // first as an installation and then as an upgrade of the default installation. The API server
 // rejects unknown fields and pods that break the restricted Pod Security Standard.
 func TestAPIServerAcceptsTheChart(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	c := startControlPlane(t)
 	c.createDependencies()
 	var existing []string // Secrets that `helm upgrade` looks up and does not change; `helm template` cannot do this
@@ -81,7 +81,7 @@ func TestAPIServerAcceptsTheChart(t *testing.T) {
 
 // TestOlderAPIServerAcceptsTheChart finds fields that only newer versions of Kubernetes know.
 func TestOlderAPIServerAcceptsTheChart(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	c := startAPIServer(t, "older-kube-apiserver")
 	c.createDependencies()
 	apply := func(objects string) (string, error) {

@@ -4,14 +4,14 @@ import (
 	"strings"
 	"testing"
 
-	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // TestKubeScore checks the chart with kube-score. The chart deliberately breaks two of its rules. It sets no
 // CPU limit, because throttling delays all appends. It does not always pull the image, because a restart must not
 // depend on the registry.
 func TestKubeScore(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	score := tool(t, "kube-score")
 	for name, values := range validValues {
 		if name == "disabled parts" { // kube-score requires these parts

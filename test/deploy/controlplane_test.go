@@ -56,7 +56,7 @@ func startAPIServer(t *testing.T, program string) *controlPlane {
 	etcd, server := tool(t, "etcd"), tool(t, program)
 	tool(t, "kubectl")
 	if !*isolated {
-		harness.Skip(t, "this test needs its own network namespace; run make test-chart as root")
+		harness.Skip(t, "this test needs its own network namespace; run make test SUITE=chart as root")
 	}
 	harness.Need(t, "ip")
 	if err := ip("link", "set", "lo", "up"); err != nil {

@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // TestMakeRelease builds a release for this machine and reads each file with the program for its format.
-// make test-release runs it with access to the network, because the release downloads its tools.
+// The suite dist runs it with access to the network, because the release downloads its tools.
 func TestMakeRelease(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	helm, root, dist := tool(t, "helm"), harness.Root(t), t.TempDir()
 	harness.NeedLinux(t)
 	content, err := os.ReadFile(filepath.Join(root, "VERSION"))

@@ -25,7 +25,7 @@ var tools = flag.String("tools", "", "directory of the programs, which setup.sh 
 func tool(t *testing.T, name string) string {
 	t.Helper()
 	if *tools == "" {
-		t.Skip("this test runs with the flag -tools; run make test-chart")
+		t.Skip("this test runs with the flag -tools; run make test SUITE=chart")
 	}
 	return harness.Need(t, filepath.Join(*tools, name))
 }

@@ -19,16 +19,17 @@ import (
 	"mainstem/internal/tasks"
 	"mainstem/storage/datadir"
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // TestTheLogFollowsAnAbsenceUnderRetention kills a follower twice during steady writes to streams at their size limit. First
-// it misses half the size of the database, and then it stays away. With -soak, the database has 4 GiB, and the test needs
+// it misses half the size of the database, and then it stays away. In the soak tier, the database has 4 GiB, and the test needs
 // 40 GiB of free disk space. Otherwise it ends after the return, because the log never reaches its base budget.
 func TestTheLogFollowsAnAbsenceUnderRetention(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	database := int64(32 << 20)
-	if harness.Soak() {
+	if tiers.Includes(tiers.Soak) {
 		database = 4 << 30
 	}
 	c := harness.StartCluster(t, 3, "--raft-heartbeat-timeout", "5s")
@@ -69,7 +70,7 @@ func TestTheLogFollowsAnAbsenceUnderRetention(t *testing.T) {
 	waitShrunk()
 	load.stop()
 	c.WaitEqual()
-	if !harness.Soak() {
+	if !tiers.Includes(tiers.Soak) {
 		return
 	}
 

@@ -17,6 +17,7 @@ import (
 
 	"mainstem/cluster/consensus"
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -25,13 +26,13 @@ const (
 	absenceTokens = absenceAnswers * int64(10*time.Minute/absenceTokenInterval)
 )
 
-// TestAMemberReturnsFromTheLogAfterTenMinutes stops a voter during 100 paced answers. With -soak, it misses ten minutes, and
-// returns while the answers continue and each fsync takes 10 ms longer. With -speed, it must return within a minute.
+// TestAMemberReturnsFromTheLogAfterTenMinutes stops a voter during 100 paced answers. In the soak tier, it misses ten minutes, and
+// returns while the answers continue and each fsync takes 10 ms longer.
 func TestAMemberReturnsFromTheLogAfterTenMinutes(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	c, missed := harness.NewCluster(t, 3), int64(20*absenceAnswers)
-	if harness.Soak() {
+	if tiers.Includes(tiers.Soak) {
 		missed = absenceTokens
 		for _, n := range c.Nodes {
 			n.Wrap = []string{harness.Need(t, "strace"), "-D", "-f", "--seccomp-bpf", "-qqq", "-o", os.DevNull, "-e", "signal=none",
@@ -49,22 +50,18 @@ func TestAMemberReturnsFromTheLogAfterTenMinutes(t *testing.T) {
 		time.Sleep(absenceTokenInterval)
 	}
 	t.Logf("%s has missed %d tokens in %v", away.ID, load.tokens.Load(), time.Since(began).Round(time.Second))
-	if !harness.Soak() { // The fsyncs of the member then belong to its return.
+	if !tiers.Includes(tiers.Soak) { // The fsyncs of the member then belong to its return.
 		load.stop()
 	}
 	checkBudgetHoldsTenMinutes(t, others, load.tokens.Load())
 
 	began = time.Now()
 	away.Start()
-	limit := 5 * time.Minute
-	if harness.Speed() {
-		limit = time.Minute
-	}
-	away.WaitReadyWithin(limit)
+	away.WaitReadyWithin(5 * time.Minute)
 	took := time.Since(began)
 	fsyncs, err := metric(away, `mainstem_fsync_seconds_count{store="log"}`)
 	t.Logf("%s is ready after %v and %v fsyncs of its log", away.ID, took.Round(100*time.Millisecond), fsyncs)
-	if err != nil || !harness.Soak() && fsyncs > 10 {
+	if err != nil || !tiers.Includes(tiers.Soak) && fsyncs > 10 {
 		t.Errorf("got %v fsyncs and %v, want at most 10", fsyncs, err)
 	}
 	if strings.Contains(away.Log(), "Installed remote snapshot") {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 	bulkAppend  = 1 << 20
 
 	backupMegabytes      = 128
-	backupMegabytesLarge = 1024 // with the flag -soak
+	backupMegabytesLarge = 1024 // in the soak tier
 )
 
 // bulk is data in several streams. It stores only the checksums.
@@ -128,7 +129,7 @@ func TestBackupAndRestore(t *testing.T) {
 	c := harness.StartCluster(t, 3)
 	follower, where := c.Followers()[0], filepath.Join(harness.Dir(t), "backups")
 	l, b, size := startLoad(t, c.URLs()), newBulk(), backupMegabytes
-	if harness.Soak() {
+	if tiers.Includes(tiers.Soak) {
 		size = backupMegabytesLarge
 	}
 	b.append(t, c.URLs(), size)

@@ -17,6 +17,7 @@ import (
 
 	"mainstem/httpapi/fastpath"
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // The costs of a small append of a single writer on a single node. They do not depend on the machine.
@@ -29,7 +30,7 @@ const (
 const ownAllocationsMax = 8
 
 func TestCostsOfAnAppend(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	n, admin := harness.NewNode(t, harness.Dir(t), "a"), harness.FreeAddr(t)
 	n.Args = []string{"--admin-addr", admin, "--idle-timeout", "1h"} // The go tool may have to build its command trace.
@@ -77,7 +78,7 @@ func TestCostsOfAnAppend(t *testing.T) {
 
 // The size of a batch depends on the machine. So each batch may need as much as an append of a single writer.
 func TestCostsOfAnAppendAmongMany(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	n := harness.NewNode(t, harness.Dir(t), "a")
 	n.Start()
@@ -148,7 +149,7 @@ func costsBetweenFsyncs(t *testing.T, trace []byte) (switches, allocations []int
 }
 
 func TestAConnectionChangesFromTheFastPathToSSE(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	n := harness.NewNode(t, harness.Dir(t), "a")
 	n.Start()

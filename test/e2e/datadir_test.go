@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // The names in a data directory, by the test that loses them.
@@ -23,7 +24,7 @@ var (
 )
 
 func TestEachFileOfTheDataDirectoryHasATest(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	source, err := os.ReadFile("../../storage/datadir/dir.go")
 	names := regexp.MustCompile(`string\(d\), "(.*)"\)`).FindAllSubmatch(source, -1)
 	if len(names) == 0 {
@@ -42,7 +43,7 @@ func wantLossTest(t *testing.T, name string) {
 }
 
 func TestEachSmallFileCanBeLost(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	for _, nodes := range []int{1, 3} {
 		a := &tieredCluster{t: t, folder: t.TempDir(), want: map[string]string{}}
@@ -82,7 +83,7 @@ func TestEachSmallFileCanBeLost(t *testing.T) {
 }
 
 func TestNodeEndsWhenItsDirectoryDisappears(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 1)
 	n, plain := c.Nodes[0], harness.Headers("Content-Type", text)
@@ -116,7 +117,7 @@ func TestNodeEndsWhenItsDirectoryDisappears(t *testing.T) {
 }
 
 func TestSingleNodeWithOnlyItsIdentityNamesARemedy(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 1)
 	n, away := c.Nodes[0], t.TempDir()

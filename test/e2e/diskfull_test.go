@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -312,7 +313,7 @@ func pids(c *harness.Cluster) (all []int) {
 // TestFullDisks fills the disks of all nodes with data. The nodes must continue to run and keep the
 // acknowledged data. After some streams are deleted, they must accept appends again.
 func TestFullDisks(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	c, _ := startOnSmallDisks(t)
 	createKept(t, c)
@@ -363,7 +364,7 @@ func TestFullDisks(t *testing.T) {
 // TestOneFullDisk fills the disk of one node at once. All nodes must reject appends until there is
 // space again. A writer lease must not expire in that time.
 func TestOneFullDisk(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	c, disks := startOnSmallDisks(t)
 	createKept(t, c)
@@ -423,7 +424,7 @@ func startOnSmallDisk(t *testing.T, args ...string) (*harness.Node, *harness.Dis
 // TestStartOnFullDisk fills the disk of a stopped node. The node must start, because it can delete
 // its ballast file, and must serve reads and deletes.
 func TestStartOnFullDisk(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	n, disk := startOnSmallDisk(t)
 	if a, err := n.Client().Create("deleted", harness.Headers("Content-Type", text), "x"); err != nil || a.Status != 201 {
@@ -454,7 +455,7 @@ func TestStartOnFullDisk(t *testing.T) {
 // faster than the node can notice. The node must exit with the reason, and must have all
 // acknowledged data after a restart.
 func TestLogWithoutSpace(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	harness.NeedLinux(t)
 	harness.Need(t, "strace")

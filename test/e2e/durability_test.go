@@ -39,7 +39,7 @@ func TestKillAllNodes(t *testing.T) {
 }
 
 func TestKillLeader(t *testing.T) {
-	harness.Basic(t, harness.Waiting)
+	harness.Quick(t, harness.Waiting)
 	testKills(t, 3, leaderKills, func(c *harness.Cluster) {
 		killed := c.Leader()
 		killed.Kill()

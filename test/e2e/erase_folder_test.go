@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // placesOf returns the first folder below each root that has a file with one of the markers.
@@ -136,7 +137,7 @@ func TestEraseOfAFolderLeavesNoBytes(t *testing.T) {
 	away.Stop()
 	a.run("stream", "delete", "--prefix", "users/42/", "--erase", "--yes")
 	mustFail(t, "member "+away.ID, "stream", "erase-status", "--url", a.Nodes[0].URL())
-	if harness.Soak() {
+	if tiers.Includes(tiers.Soak) {
 		a.must(os.Mkdir(filepath.Join(away.Dir, "quarantine-1"), 0o700))
 		away.Start()
 		if report := a.run("stream", "erase-status", "--wait"); !strings.Contains(report, "member "+away.ID+" has old data") {

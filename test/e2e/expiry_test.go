@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // footprint is what a node uses.
@@ -51,7 +52,7 @@ func frameworkRun(c *harness.Client, number int, answer string) error {
 		switch {
 		case err != nil:
 			return err
-		case a.Status == http.StatusNotFound && !harness.Soak() && time.Since(began) > time.Second:
+		case a.Status == http.StatusNotFound && !tiers.Includes(tiers.Soak) && time.Since(began) > time.Second:
 			return nil // It has stalled for as long as the short TTL.
 		case a.Status >= http.StatusMultipleChoices:
 			return &harness.Refused{Answer: a}
@@ -70,7 +71,7 @@ func answerOf(bytes int) string {
 }
 
 func TestExpiredRunsLeaveNothing(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	runs, writers, answerBytes := 300, 8, 32<<10
 	args := []string{"--raft-segment-bytes", "1MiB", "--mem-table-bytes", "1MiB"}
@@ -78,7 +79,7 @@ func TestExpiredRunsLeaveNothing(t *testing.T) {
 	// The sessions of the nodes have keys. Pebble keeps two tables in memory, which have grown to their full size.
 	allowed := footprint{keys: 64, disk: 4 << 20, heap: 8 << 20, resident: 32 << 20}
 	pause := 200 * time.Millisecond // between two measurements
-	if harness.Soak() {
+	if tiers.Includes(tiers.Soak) {
 		pause = 5 * time.Second // A measurement allocates 2 MB, and only a quiet node releases the memory of its load.
 		runs, writers, answerBytes, args, ttl, afterClose = 1_000_000, 256, 1<<10, nil, "60s", "10s"
 		allowed = footprint{keys: 64, disk: 8 << 20, heap: 48 << 20, resident: 96 << 20}

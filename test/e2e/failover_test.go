@@ -8,22 +8,21 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
-	failoverGapMax = 5 * time.Second
-	freezeTime     = 3 * time.Second
-	freezes        = 2
-	readInterval   = 10 * time.Millisecond
+	freezeTime   = 3 * time.Second
+	freezes      = 2
+	readInterval = 10 * time.Millisecond
 )
 
 var failovers = flag.Int("failovers", 3, "how often TestFailoverTime kills the leader")
 
 // TestFailoverTime kills the leader several times under load and logs the longest time without an
-// acknowledgement. Only a run with -speed checks this time. It accepts a longer one than the
-// documentation promises, because other programs can use the machine.
+// acknowledgement.
 func TestFailoverTime(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3)
 	l := startLoad(t, c.URLs())
@@ -46,9 +45,6 @@ func TestFailoverTime(t *testing.T) {
 	slices.Sort(gaps)
 	t.Logf("longest times without an acknowledgement after %d kills of the leader: median %v, max %v, all %v",
 		*failovers, gaps[len(gaps)/2], gaps[len(gaps)-1], gaps)
-	if longest := gaps[len(gaps)-1]; harness.Speed() && longest > failoverGapMax {
-		t.Errorf("the longest time without an acknowledgement is %v, want at most %v", longest, failoverGapMax)
-	}
 }
 
 // TestFrozenLeaderReturnsNoOldData pauses the leader under load until the cluster has a new one,

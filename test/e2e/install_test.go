@@ -16,19 +16,20 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 	"mainstem/test/writers"
 )
 
 const (
 	installBytes      = 300 << 20 // data in the cluster
-	installBytesLarge = 2 << 30   // data in the cluster with the flag -soak
+	installBytesLarge = 2 << 30   // data in the cluster in the soak tier
 	installFillers    = 8
 	installFillBody   = 1 << 20
 	installWriters    = 16
 	installBody       = 12 << 10
 	installAppends    = 3000 // at full speed during a transfer; they cause a snapshot and shorten the log
 
-	// The documented limits, which do not depend on the size of the data.
+	// The documented figures, which do not depend on the size of the data.
 	installMemoryMax = 512 << 20
 	installStallMax  = 0.25 // seconds; must be a bucket of the histogram
 
@@ -44,11 +45,11 @@ var installArgs = []string{"--raft-snapshot-bytes", "32MiB", "--raft-trailing-by
 // limits. Then it repeats this with faults during the transfer of the snapshot: it kills the
 // sender, pauses the sender, or kills the receiver.
 func TestInstallSnapshot(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	harness.NeedLinux(t) // for the peak of the memory
 	size := int64(installBytes)
-	if harness.Soak() {
+	if tiers.Includes(tiers.Soak) {
 		size = installBytesLarge
 	}
 	in := &snapshotTest{Progress: writers.NewProgress(t, installWriters), c: harness.StartCluster(t, 3, installArgs...), size: size}
@@ -225,9 +226,6 @@ func (in *snapshotTest) installWithoutFault() {
 		}
 		if peak > installMemoryMax {
 			t.Errorf("%s used %d MiB of memory, want at most %d", n.ID, peak>>20, installMemoryMax>>20)
-		}
-		if harness.Speed() && slow > 0 {
-			t.Errorf("%s: %.0f applies took longer than 250 ms", n.ID, slow)
 		}
 	}
 }

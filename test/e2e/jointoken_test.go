@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 	"mainstem/test/writers"
 )
 
@@ -63,7 +64,7 @@ func TestNodeWithoutJoinTokenIsRejected(t *testing.T) {
 // TestReplaceJoinToken replaces the join token under load with the steps in
 // docs/guides/tls.md.
 func TestReplaceJoinToken(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	c, shared := newClusterWithToken(t)
 	next := harness.JoinTokenIn(t, harness.Dir(t))

@@ -7,15 +7,16 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // TestMessageIDsOutlastRetention checks the cost of an ID in the capacity guide.
 func TestMessageIDsOutlastRetention(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	const rounds, perAppend, messageBytes, idBytes = 20, 200, 32, 50
 	perRound := 2000
-	if harness.Soak() {
+	if tiers.Includes(tiers.Soak) {
 		perRound = 100_000
 	}
 	// With a short log and small caches, the IDs dominate the footprint.

@@ -16,16 +16,17 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 func TestMigrationFromMainstem(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	migrateWithKills(t, harness.StartCluster(t, 1).Leader().URL())
 }
 
 func TestMigrationFromTheReferenceServer(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	harness.Need(t, "test/bench/rival/node_modules")
 	addr, log := harness.FreeAddr(t), filepath.Join(t.TempDir(), "log")

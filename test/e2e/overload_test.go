@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -32,7 +33,7 @@ const (
 // A writer repeats its append after an election. At the end, the stream must contain each append
 // once.
 func TestOverload(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	harness.NeedLinux(t) // for the peak of the memory
 	c := harness.StartCluster(t, 3, "--max-in-flight-bytes", "16MiB", "--max-body-bytes", "2MiB", "--memory-bytes", "64MiB")

@@ -8,6 +8,7 @@ import (
 
 	"mainstem/storage/datadir"
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // longElectionTimeouts are flags for tests that need a node to remain a follower.
@@ -17,7 +18,7 @@ var longElectionTimeouts = []string{"--raft-heartbeat-timeout", "3s", "--raft-el
 // TestNormalOperationLogsNoWarnings checks that no node logs a warning when nodes start, restart,
 // join and stop.
 func TestNormalOperationLogsNoWarnings(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3, append(longElectionTimeouts, waitForQuorum)...)
 	if a, err := c.Nodes[0].Client().Create("quiet", harness.Headers("Content-Type", text), "x"); err != nil ||

@@ -7,11 +7,12 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // TestReadReplica adds a read replica to a single voter, uses it, and removes it after it has died.
 func TestReadReplica(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	voter := harness.StartCluster(t, 1).Nodes[0]
 	replica := harness.NewNode(t, harness.Dir(t), "read-0")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 	"mainstem/test/writers"
 )
 
@@ -210,7 +211,7 @@ func growToThreeNodes(t *testing.T, c *harness.Cluster, base, lost *harness.Node
 // TestResyncDamagedNode damages the Raft log of a node and repairs the node with `mainstem recover
 // resync`. Package recovery tests the other kinds of damage.
 func TestResyncDamagedNode(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3)
 	l := writers.StartPlain(t, c.URLs()[:2])

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const regionRoundTrip = 80 * time.Millisecond
@@ -19,7 +20,7 @@ const regionRoundTrip = 80 * time.Millisecond
 // TestLostRegion runs the commands of "A region is lost" in the recovery guide. With -v, it reports the voters' latency,
 // the lost appends and the failover time.
 func TestLostRegion(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	far := harness.NewCluster(t, 1)
 	far.SetDistance(regionRoundTrip) // The leader replicates over connections that it opens to the replica.

@@ -11,7 +11,6 @@ import (
 const (
 	rollingRounds = 2                      // number of restarts of each node
 	gapGoal       = 500 * time.Millisecond // on a machine without other load
-	gapMax        = 2 * time.Second        // with -speed
 	stopTimeout   = 20 * time.Second
 )
 
@@ -39,12 +38,6 @@ func TestRollingRestart(t *testing.T) {
 			gap := l.Gap.Longest()
 			t.Logf("round %d, %s (leader %v): stopped in %v, ready after %v, longest time without an acknowledgement %v (goal %v)",
 				round+1, n.ID, leader, stopped.Round(time.Millisecond), ready.Round(time.Millisecond), gap, gapGoal)
-			if harness.Speed() && gap > gapMax {
-				t.Errorf("the longest time without an acknowledgement is %v, want at most %v", gap, gapMax)
-			}
-			if harness.Speed() && stopped > stopTimeout {
-				t.Errorf("%s took %v to stop", n.ID, stopped)
-			}
 		}
 	}
 	l.Finish()

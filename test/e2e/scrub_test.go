@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -36,7 +37,7 @@ var scrubArgs = []string{"--scrub-interval", "4s", "--scrub-bytes-per-second", "
 // report it and stop serving reads, while the other nodes continue. After a re-sync, the node must
 // work again.
 func TestScrubFindsDamage(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	c := harness.StartCluster(t, 3, scrubArgs...)
 	fillForScrub(t, c)
@@ -75,7 +76,7 @@ func TestScrubFindsDamage(t *testing.T) {
 // TestACommandOnDamagedDataEndsTheNodeWithAdvice damages the tables of a single node while it runs. The node
 // continues, because no other one can serve reads, until an append needs the damaged state of a stream.
 func TestACommandOnDamagedDataEndsTheNodeWithAdvice(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	const streams = 200
 	n := harness.StartCluster(t, 1, "--raft-snapshot-interval", "100ms", "--raft-snapshot-threshold", fmt.Sprint(streams)).Nodes[0]

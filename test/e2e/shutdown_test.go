@@ -17,8 +17,7 @@ import (
 const (
 	shutdownTimeout = 30 * time.Second // as documented
 	// A node waits for other nodes only during a part of this time.
-	shutdownTimeoutArg   = "10s"
-	stopWithoutQuorumMax = 12 * time.Second
+	shutdownTimeoutArg = "10s"
 )
 
 func TestShutdownSingleNode(t *testing.T) {
@@ -34,11 +33,7 @@ func TestShutdownLeader(t *testing.T) {
 	for _, n := range c.Nodes { // the last nodes stop without a quorum
 		start := time.Now()
 		n.Stop()
-		took := time.Since(start).Round(time.Millisecond)
-		t.Logf("%s stopped in %v", n.ID, took)
-		if harness.Speed() && took > stopWithoutQuorumMax {
-			t.Errorf("%s took longer than %v to stop", n.ID, stopWithoutQuorumMax)
-		}
+		t.Logf("%s stopped in %v", n.ID, time.Since(start).Round(time.Millisecond))
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"mainstem/httpapi/adminapi/wire"
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // tieredCluster is a cluster with a tier in a folder, and the expected content of its streams.
@@ -131,7 +132,7 @@ func (a *tieredCluster) restore(where string, args ...string) *tieredCluster {
 }
 
 func TestABackupKeepsAndRestoresArchivedData(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	a, where, other := startArchive(t, 3), t.TempDir(), t.TempDir()
 	a.run("tier", "pause")
 	a.grow() // The base has these records with data, and the earlier ones without.
@@ -186,7 +187,7 @@ func TestABackupKeepsAndRestoresArchivedData(t *testing.T) {
 }
 
 func TestARecoveredClusterKeepsArchivedData(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	a, where := startArchive(t, 3), t.TempDir()
 	n, plan := a.Nodes[0], filepath.Join(t.TempDir(), "plan.json")
 	mustFail(t, "not a directory", "backup", "create", "--full", "--url", n.URL(), filepath.Join(os.DevNull, "x"))
@@ -214,7 +215,7 @@ func TestARecoveredClusterKeepsArchivedData(t *testing.T) {
 }
 
 func TestTheTierIsTurnedOffAndOnAgain(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	a, where := startArchive(t, 3), t.TempDir()
 	old := createBackup(t, a.Nodes[0], where)
 	a.run("tier", "off")
@@ -247,7 +248,7 @@ func TestTheTierIsTurnedOffAndOnAgain(t *testing.T) {
 }
 
 func TestTheTierMovesToAnotherBucket(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	other := t.TempDir()
 	a, where := startArchive(t, 3), t.TempDir()
 	createBackup(t, a.Nodes[0], where)

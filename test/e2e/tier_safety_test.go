@@ -10,6 +10,7 @@ import (
 
 	"mainstem/httpapi/adminapi/wire"
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 func (a *tieredCluster) waitHolds(want int) (status wire.TierStatus) {
@@ -29,7 +30,7 @@ func (a *tieredCluster) readFile(name string) []byte {
 }
 
 func TestBackupDeleteKeepsBasesAndOtherFiles(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	a, where, far := startArchive(t, 1), t.TempDir(), filepath.Join(t.TempDir(), "far")
 	base, child := createBackup(t, a.Nodes[0], where), createBackup(t, a.Nodes[0], where)
 	a.must(os.Rename(filepath.Join(where, child.ID), far+".unmounted"))
@@ -60,7 +61,7 @@ func TestBackupDeleteKeepsBasesAndOtherFiles(t *testing.T) {
 }
 
 func TestATarBackupKeepsItsHoldUntilItIsDeleted(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	a, file := startArchive(t, 1), filepath.Join(t.TempDir(), "backup.tar")
 	id := createBackup(t, a.Nodes[0], file).ID
 	padded := append(a.readFile(file), make([]byte, 8192)...)
@@ -77,7 +78,7 @@ func TestATarBackupKeepsItsHoldUntilItIsDeleted(t *testing.T) {
 }
 
 func TestVerifyAndCopyFindDamageInAHeldObject(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	a, other := startArchive(t, 1), t.TempDir()
 	createBackup(t, a.Nodes[0], t.TempDir())
 	for name := range a.want {
@@ -107,7 +108,7 @@ func TestVerifyAndCopyFindDamageInAHeldObject(t *testing.T) {
 }
 
 func TestARestoredClusterDoesNotClaimAWrongStore(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	a, where, wrong := startArchive(t, 1), t.TempDir(), t.TempDir()
 	createBackup(t, a.Nodes[0], where)
 	a.Cluster = harness.NewCluster(t, 1, archiveArgs(wrong)...)

@@ -14,12 +14,13 @@ import (
 
 	"mainstem/httpapi/problem"
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const vitalsTimeout = 30 * time.Second
 
 func TestOperatorsSeeLimits(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	config := filepath.Join(harness.Dir(t), "quota.toml")
 	if err := os.WriteFile(config, []byte("[[streams.quotas]]\nfolders = \"users/*/\"\nmax_streams = 1\n"), 0o600); err != nil {

@@ -89,11 +89,6 @@ func Skip(t testing.TB, format string, args ...any) {
 	if os.Getenv("CI") != "" && runtime.GOOS == "linux" && os.Geteuid() == 0 {
 		t.Fatalf("%s; unset the variable CI to skip this test", reason)
 	}
-	skipVisibly(t, reason)
-}
-
-func skipVisibly(t testing.TB, reason string) {
-	t.Helper()
 	if _, printed := skipReasons.LoadOrStore(reason, true); !printed {
 		fmt.Printf("skip\t%s: %s\n", t.Name(), reason)
 	}

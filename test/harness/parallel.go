@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"mainstem/test/tiers"
 )
 
 // Group is a kind of end-to-end tests. Each group has slots, and a running test occupies one.
@@ -36,7 +38,7 @@ func (g Group) slots() int {
 // searching is held by the test of each group that gets the next slot of this process.
 var searching [Busy + 1]sync.Mutex
 
-// Parallel is Require for a test that runs beside other tests, except with -soak. It waits for a slot of
+// Parallel is Require for a test that runs beside other tests, except in the soak tier. It waits for a slot of
 // the group. All suites of a checkout share the slots, so they can run at the same time without overloading
 // the machine. A test with parallel subtests calls Parallel only in the subtests.
 //
@@ -47,19 +49,17 @@ func Parallel(t *testing.T, g Group) {
 	g.enter(t)
 }
 
-// Basic is Parallel for a test of make test: it runs with -short, and not with -e2e=rest. It must work for each
-// user on Linux and macOS, with bash, git, curl, Node.js and the packages of test/conformance.
-func Basic(t *testing.T, g Group) {
+// Quick is Parallel for the few end-to-end tests of the quick tier. They must work for each user on Linux and macOS,
+// with bash, git, curl, Node.js and the packages of test/conformance.
+func Quick(t *testing.T, g Group) {
 	t.Helper()
-	if !EndToEnd() || onlyRest {
-		t.Skip("this test runs with the flag -e2e")
-	}
+	requireExplicit(t)
 	g.enter(t)
 }
 
 func (g Group) enter(t *testing.T) {
 	t.Helper()
-	if Soak() {
+	if tiers.Includes(tiers.Soak) {
 		return
 	}
 	t.Parallel()

@@ -1,3 +1,3 @@
 // Package manual tests the README and the manual: their commands, names and links, and a new user's first steps. It also
-// runs the samples of the previous release's manual. The tests that start the program need the flag -e2e.
+// runs the samples of the previous release's manual.
 package manual

@@ -38,7 +38,7 @@ func newRelease(t *testing.T, program string) string {
 }
 
 func TestReadmeTourInTheDocumentation(t *testing.T) {
-	harness.Basic(t, harness.Waiting)
+	harness.Quick(t, harness.Waiting)
 	runTour(t, "bash")
 }
 
@@ -115,7 +115,7 @@ func (s terminal) await(t *testing.T, want string) (output string) {
 // TestMakeCluster starts the script of make cluster while one port is in use. Then it starts the script
 // again, and runs the commands that the script prints.
 func TestMakeCluster(t *testing.T) {
-	harness.Basic(t, harness.Waiting)
+	harness.Quick(t, harness.Waiting)
 	var addrs []string
 	for range 9 {
 		addrs = append(addrs, harness.FreeAddr(t))

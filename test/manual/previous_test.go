@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // libraryForm matches a page whose programs use a client library.
@@ -21,7 +22,7 @@ func TestPreviousManual(t *testing.T) {
 
 // TestPreviousManualWithItsLibraries is the state of these programs after the upgrade of their nodes.
 func TestPreviousManualWithItsLibraries(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	source := previousSource(t)
 	pages := slices.DeleteFunc(pagesIn(t, source), func(page string) bool {
 		return !libraryForm.MatchString(readPage(t, source, page))

@@ -17,7 +17,7 @@ import (
 	"strings"
 	"testing"
 
-	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // mutantsMin is the minimum number of mutants.
@@ -25,7 +25,7 @@ const mutantsMin = 60
 
 // TestMutantsCompile checks that each mutant matches the code and compiles.
 func TestMutantsCompile(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	top, seen := root(t), map[string]bool{}
 	check := newTypeChecker(t, top)
 	for _, m := range allMutants() {

@@ -46,7 +46,9 @@ func (c catcher) String() string {
 }
 
 func inUnit(pkg, run string) catcher { return catcher{kind: unit, pkg: pkg, run: "^" + run + "$"} }
-func inBattery(run string) catcher   { return catcher{kind: battery, pkg: "test/e2e", run: "^" + run + "$"} }
+func inBattery(run string) catcher {
+	return catcher{kind: battery, pkg: "test/e2e", run: "^" + run + "$"}
+}
 func inTrace(run string) catcher {
 	return catcher{kind: battery, pkg: "test/fsyncs", run: "^" + run + "$"}
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const timeout = "12m"
@@ -107,14 +108,14 @@ func (r *runner) check(t *testing.T, m mutant) result {
 			t.Logf("SKIPPED: this machine cannot run %s", c)
 			continue
 		}
-		// make test runs all tests with -short and without a seed. If such a run detects the mutant, it suffices.
+		// make test runs the quick tier without a seed. If such a run detects the mutant, it suffices.
 		var o outcome
 		if c.kind != faults && c.seed == "" {
-			o = with.run(c, "-test.short")
+			o = with.run(c, tiers.Quick)
 			res.byMakeTest = res.byMakeTest || !o.passed
 		}
 		if o.passed || o.output == "" {
-			o = with.run(c)
+			o = with.run(c, tiers.Release)
 		}
 		message, ok := failureMessage(o.output)
 		if o.passed || !ok {
@@ -130,15 +131,15 @@ func (r *runner) check(t *testing.T, m mutant) result {
 }
 
 // run runs a test with the mutant. A unit test contains it, and the other tests run a program that does.
-func (m *mutated) run(c catcher, args ...string) outcome {
+func (m *mutated) run(c catcher, tier tiers.Tier) outcome {
 	if c.kind == unit {
-		return m.runTest(m.build(c.pkg, "test", "-c"), c, args...)
+		return m.runTest(m.build(c.pkg, "test", "-c"), c, tier)
 	}
 	tests, err := m.testsOf(c.pkg)
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	return m.runTest(tests, c, append(args, "-program", m.build("cmd/mainstem", "build"))...)
+	return m.runTest(tests, c, tier, "-program", m.build("cmd/mainstem", "build"))
 }
 
 func (m *mutated) build(pkg string, command ...string) string {
@@ -158,7 +159,7 @@ func (r *runner) runUnchanged(c catcher) outcome {
 		if err != nil {
 			return outcome{output: err.Error()}
 		}
-		return r.runTest(tests, c)
+		return r.runTest(tests, c, tiers.Release)
 	}))
 	return run.(func() outcome)()
 }
@@ -183,16 +184,13 @@ func (r *runner) compile(dir, pkg string, command ...string) (string, error) {
 }
 
 // runTest runs one test of a program with tests.
-func (r *runner) runTest(tests string, c catcher, args ...string) outcome {
+func (r *runner) runTest(tests string, c catcher, tier tiers.Tier, args ...string) outcome {
 	args = append(args, "-test.v", "-test.failfast", "-test.timeout", timeout, "-test.run", c.run)
-	if c.kind != unit {
-		args = append(args, "-e2e", "-release")
-	}
 	if c.seed != "" {
 		args = append(args, "-seed", c.seed)
 	}
 	cmd := exec.Command(tests, args...)
-	cmd.Dir = filepath.Join(r.top, c.pkg)
+	cmd.Dir, cmd.Env = filepath.Join(r.top, c.pkg), append(cmd.Environ(), "TIER="+tier.String())
 	start := time.Now()
 	out, err := cmd.CombinedOutput()
 	text := string(out)

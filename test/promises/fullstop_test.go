@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 	"mainstem/test/writers"
 )
 
@@ -15,7 +16,7 @@ const olderRelease = "f94f4d4c"
 
 // TestAnOlderReleaseUpgradesByAFullStop first tries a rolling upgrade, which must be refused without harm.
 func TestAnOlderReleaseUpgradesByAFullStop(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	requireHistory(t)
 	harness.Parallel(t, harness.Busy)
 	_, older := harness.BuildRelease(t, olderRelease)

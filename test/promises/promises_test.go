@@ -9,11 +9,12 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // TestPromises builds the releases in releases/commits.txt, and checks the promises of docs/design/releasing.md with
 // today's program. Most of its subtests wait for elections and timers, so they run at the same time.
-// CI builds only the previous release. The earlier ones and the two longest scenarios need the flag -release.
+// CI builds only the previous release. The earlier ones and the two longest scenarios are in the release tier.
 //
 //	data_test.go      what any release has stored opens, and a cluster of the previous one upgrades under load
 //	back_test.go      the previous release opens what today's program has stored with a held level
@@ -33,7 +34,7 @@ func TestPromises(t *testing.T) {
 		runBuilt := func(name string, test func(*testing.T)) {
 			t.Run(r.commit+"/"+name, func(t *testing.T) {
 				if !r.isPrevious() || name == "cluster" || name == "queue" {
-					harness.ReleaseTier(t)
+					tiers.Require(t, tiers.Release)
 				}
 				harness.Parallel(t, harness.Waiting)
 				r.build(t)

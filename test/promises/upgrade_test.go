@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 	"mainstem/test/writers"
 )
 
@@ -36,7 +37,7 @@ func TestNewerVersionMatchesTheSource(t *testing.T) { harness.ApplyEdits(t, newe
 // new command. No append can fail. The new command must be rejected until the last node is
 // upgraded. After that, the old version cannot open the data.
 func TestRollingUpgrade(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	newer := harness.BuildEdited(t, newerVersion...)
 	c := harness.StartCluster(t, 3)

@@ -16,6 +16,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // command runs the program with the key ID of the store and a secret.
@@ -37,6 +38,7 @@ func succeed(t *testing.T, line, want string) string {
 }
 
 func TestEachServerStoresTheTierAndBackups(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withEachServer(t, func(t *testing.T, s *store) {
 		c := newCluster(t, s, 1, faultyArgs(s)...).start()
 		c.write(2, 6*appendBytes)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // serveTokenService exchanges one web identity for the keys of the store.
@@ -27,6 +28,7 @@ func serveTokenService(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestBackupsWorkWithEachSourceOfCredentials(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	s, node, dir := startStore(t), harness.StartCluster(t, 1).Nodes[0], t.TempDir()
 	tokens := httptest.NewServer(http.HandlerFunc(serveTokenService))

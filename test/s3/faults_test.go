@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // newFaultyCluster returns three nodes that archive everything through the proxy.
@@ -124,6 +125,7 @@ func (c *cluster) killWhen(step string, reached <-chan struct{}) {
 }
 
 func TestUploaderIsKilled(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	c := newFaultyCluster(t).start()
 	write := func() { c.write(1, appendBytes) }
@@ -137,6 +139,7 @@ func TestUploaderIsKilled(t *testing.T) {
 }
 
 func TestUploaderIsKilledAroundRecordObject(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	c := newFaultyCluster(t).start()
 	// The uploader reads the marker between the comparison and the proposal. Each node also reads it regularly.
@@ -160,6 +163,7 @@ func TestUploaderIsKilledAroundRecordObject(t *testing.T) {
 
 // TestOneNodeCannotReachTheStore disconnects the leader, which then becomes a follower.
 func TestOneNodeCannotReachTheStore(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	c, proxies := newFaultyCluster(t), map[*harness.Node]*store{}
 	for _, n := range c.Nodes {
@@ -196,6 +200,7 @@ func TestOneNodeCannotReachTheStore(t *testing.T) {
 }
 
 func TestStoreFails(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	t.Parallel()
 	for name, f := range map[string]fault{
 		"unreachable": disconnect, "timeouts": hang, "errors": respond(http.StatusInternalServerError),
@@ -219,6 +224,7 @@ func TestStoreFails(t *testing.T) {
 }
 
 func TestUploadHasAWrongResponse(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	c := newFaultyCluster(t).start()
 	for name, f := range map[string]fault{
@@ -237,6 +243,7 @@ func TestUploadHasAWrongResponse(t *testing.T) {
 }
 
 func TestFlippedByteIsNeverServed(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	c := newFaultyCluster(t).start()
 	s := c.write(1, appendBytes)[0]
@@ -267,6 +274,7 @@ func (w *cutWriter) Write(b []byte) (int, error) {
 
 // TestDownloadsAreInterrupted checks that clients notice nothing if the store closes each long response early.
 func TestDownloadsAreInterrupted(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	s := startStore(t)
 	c := newCluster(t, s, 1, faultyArgs(s)...).start()
@@ -292,6 +300,7 @@ const smallDiskMegabytes = 256
 
 // TestDiskFillsWhileTheStoreFails checks that the cluster recovers automatically when the store works again.
 func TestDiskFillsWhileTheStoreFails(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	disk := harness.NewDisk(t, harness.Dir(t), "disk", smallDiskMegabytes)
 	c := newFaultyCluster(t, "--mem-table-bytes", "4MiB", "--raft-snapshot-bytes", "16MiB",

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // These values of the section "Test your bucket" stand for those of the reader.
@@ -21,6 +22,7 @@ const (
 )
 
 func TestEachServerPassesTheTrialOfTheManual(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withEachServer(t, func(t *testing.T, s *store) {
 		runTrial(t, s, "missing", "(NoSuchBucket|AccessDenied)")
 		runTrial(t, s, bucket, "")
@@ -34,6 +36,7 @@ func TestEachServerPassesTheTrialOfTheManual(t *testing.T) {
 }
 
 func TestTheTrialOfTheManualFindsAMissingRight(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	t.Parallel()
 	for _, denied := range []string{"PutObject", "GetObject", "ListObjectsV2", "DeleteObject"} {
 		t.Run(denied, func(t *testing.T) {

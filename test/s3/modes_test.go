@@ -8,11 +8,13 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const modeIsSet = "the mode is set"
 
 func TestLeaderIsKilledWhileTheTierTurnsOff(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	// By default, nothing returns from the tier if the disk of this machine is 90 % full.
 	c := newFaultyCluster(t, "--disk-soft-free=512MiB", "--disk-hard-free=256MiB").start()
@@ -48,6 +50,7 @@ func (c *cluster) copyTo(target *store) (string, error) {
 }
 
 func TestTierMovesToAnotherServerAfterAFailedCopy(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	target := startStore(t)
 	c := newFaultyCluster(t).start()

@@ -3,7 +3,6 @@ package sim
 import (
 	"bytes"
 	"encoding/hex"
-	"flag"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
@@ -14,9 +13,16 @@ import (
 	"time"
 
 	"mainstem/storage/tier"
+	"mainstem/test/tiers"
 )
 
-var eraseCount = flag.Int("erases", 10, "the number of erases in TestErasesDoNotAgeANode; from 1000 on, it compares their costs")
+// eraseCount returns the number of erases. Only the soak tier has enough to compare their costs.
+func eraseCount() int {
+	if tiers.Includes(tiers.Soak) {
+		return 2000
+	}
+	return 10
+}
 
 // costs are totals of this process, by name.
 type costs map[string]float64
@@ -50,6 +56,7 @@ func eachFile(dir string, visit func(path string)) {
 // One user arrives and a random one is erased, so the amount of live data is constant. The files are real, and the time is
 // virtual, because a node starts only one erase in ten seconds.
 func TestErasesDoNotAgeANode(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	for name, hasTier := range map[string]bool{"without a tier": false, "with a tier": true} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, dir string) {
@@ -57,10 +64,10 @@ func TestErasesDoNotAgeANode(t *testing.T) {
 				for name, early := range tenths[1] {
 					var means []string
 					for _, tenth := range tenths {
-						means = append(means, fmt.Sprintf("%.1f", tenth[name]*10/float64(*eraseCount)))
+						means = append(means, fmt.Sprintf("%.1f", tenth[name]*10/float64(eraseCount())))
 					}
 					t.Logf("%s: %v", name, means)
-					if ratio := tenths[9][name] / early; *eraseCount >= 1000 && !(ratio <= 1.5) {
+					if ratio := tenths[9][name] / early; tiers.Includes(tiers.Soak) && !(ratio <= 1.5) {
 						t.Errorf("%s: the last tenth has %.2f times those of the second one, want at most 1.5", name, ratio)
 					}
 				}
@@ -95,8 +102,8 @@ func eraseBetweenChats(t *testing.T, dir string, hasTier bool) (tenths [10]costs
 	for i := range users {
 		users[i] = arrive()
 	}
-	for i := range *eraseCount {
-		tenth := i * 10 / *eraseCount
+	for i := range eraseCount() {
+		tenth := i * 10 / eraseCount()
 		if tenths[tenth] == nil {
 			tenths[tenth] = costs{}
 			t.Logf("%d erases; the sums of the last tenth: %v", i, tenths[max(tenth-1, 0)])

@@ -7,9 +7,12 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"mainstem/test/tiers"
 )
 
 func TestABlockLeavesNoStreamAndOutlastsEachNode(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir})
 		leader := c.WaitLeader()

@@ -3,11 +3,14 @@ package sim
 import (
 	"testing"
 	"time"
+
+	"mainstem/test/tiers"
 )
 
 var hourHeaders = Headers{"Content-Type": "text/plain", "Stream-TTL": "3600"}
 
 func TestOneWrongClockDeletesNothing(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		c, h := New(t, Options{Dir: dir, Delay: 3 * time.Millisecond}), NewHistory()
 		for _, fault := range clockFaults {
@@ -19,6 +22,7 @@ func TestOneWrongClockDeletesNothing(t *testing.T) {
 }
 
 func TestOneSlowClockOfTwoDoesNotStopTheTimeOfTheLog(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir})
 		request(t, c.Node("n1"), "PUT", "earlier", hourHeaders, "x", 201)
@@ -63,6 +67,7 @@ func expectLifetimesOnTime(t *testing.T, c *Cluster) {
 }
 
 func TestTheLogFollowsTheClocksBack(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	for name, nodes := range map[string]int{"one node": 1, "three nodes": 3} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, dir string) {
@@ -86,6 +91,7 @@ func TestTheLogFollowsTheClocksBack(t *testing.T) {
 }
 
 func TestAnOperatorRepairsTheTimeIfTheClocksDisagree(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir})
 		setClocks(c, wrongSkew)

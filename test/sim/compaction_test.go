@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mainstem/httpapi"
+	"mainstem/test/tiers"
 )
 
 // stateRows are the rows of a client of the State Protocol.
@@ -91,6 +92,7 @@ func readState(t *testing.T, c *Cluster, random *rand.Rand, deadline time.Time) 
 }
 
 func TestCompactionKeepsTheRowsUnderRandomFaults(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	for _, seed := range seeds() {
 		inBubble(t, func(t *testing.T, dir string) {
 			c := New(t, Options{Dir: dir, Seed: seed, Delay: 3 * time.Millisecond,

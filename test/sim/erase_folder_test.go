@@ -16,6 +16,7 @@ import (
 	"mainstem/internal/durable"
 	"mainstem/storage/tier"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 func eraseFolder(t *testing.T, n *Node) {
@@ -54,6 +55,7 @@ func eraseStatus(t *testing.T, n *Node, id string) (status httpapi.EraseStatus, 
 
 // Without the erase, the mostly used object would stay for 168 times tier.delete_after.
 func TestAnEraseIsCompleteOnlyAfterEarlierDeletedDataHasLeftTheTier(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	for _, obstacle := range []string{"none", "orphan", "backup"} {
 		withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 			n := c.WaitLeader()
@@ -81,6 +83,7 @@ func TestAnEraseIsCompleteOnlyAfterEarlierDeletedDataHasLeftTheTier(t *testing.T
 }
 
 func TestAnEraseNamesAMemberThatIsAway(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 		if err != nil {
@@ -127,6 +130,7 @@ func eraseAndWait(t *testing.T, n *Node) {
 }
 
 func TestAnEraseDownloadsNoExtentThatIsAlreadyCleared(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		b := newBucket(1)
 		b.down.Store(true)
@@ -159,6 +163,7 @@ func TestAnEraseDownloadsNoExtentThatIsAlreadyCleared(t *testing.T) {
 }
 
 func TestAnEraseRemovesTheTrimmedPartOfAnExtent(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	for _, mode := range []stream.TierMode{stream.TierOn, stream.TierOff} {
 		inBubble(t, func(t *testing.T, dir string) {
 			b := newBucket(1)
@@ -206,6 +211,7 @@ func TestAnEraseRemovesTheTrimmedPartOfAnExtent(t *testing.T) {
 
 // The tables have only references to large appends, so they do not show how much data a delete has removed.
 func TestARestartDoesNotForgetARoundThatIsDue(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir, Nodes: 1, OnDisk: true})
 		n, data := c.WaitLeader(), make([]byte, 2<<20)
@@ -236,6 +242,7 @@ func TestARestartDoesNotForgetARoundThatIsDue(t *testing.T) {
 }
 
 func TestARoundWarnsWhileItWaitsForABackup(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 		if err != nil {

@@ -5,10 +5,12 @@ import (
 	"time"
 
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // The follower has a snapshot of the last entry, so Raft applies nothing after its start.
 func TestAnIdleFollowerContinuesAnEraseAfterACrash(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir})
 		leader, n := c.WaitLeader(), c.Node("n1")

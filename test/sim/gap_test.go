@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mainstem/cluster"
+	"mainstem/test/tiers"
 )
 
 const pacedStreams = 60
@@ -52,6 +53,7 @@ func writePaced(t *testing.T, c *Cluster, pacedTokens int, meanwhile func()) {
 }
 
 func TestPacedWritersOfAllNodesShareEntries(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	entries := map[time.Duration]uint64{}
 	for _, gap := range []time.Duration{0, -1} { // the default, and none
 		inBubble(t, func(t *testing.T, dir string) {
@@ -72,6 +74,7 @@ func TestPacedWritersOfAllNodesShareEntries(t *testing.T) {
 }
 
 func TestPacedAppendsSurviveTheLossOfTheLeader(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir, Delay: 500 * time.Microsecond})
 		leader := c.WaitLeader().ID

@@ -13,6 +13,7 @@ import (
 	"mainstem/stream"
 	"mainstem/stream/subs"
 	"mainstem/test/groups"
+	"mainstem/test/tiers"
 )
 
 // drainTimeout is virtual time, and covers several of the longest backoffs.
@@ -48,6 +49,7 @@ func finishGroup(l *groups.Load, h *History) map[string]int {
 }
 
 func TestConsumerMutantsAreDetected(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	type submit = func(stream.Command) (stream.Result, error)
 	isWait := func(a subs.LeaseAck) bool { return a.RetryAfter > 0 }
 	changeAcks := func(change func(*subs.LeaseAck)) func(stream.Command, submit) (stream.Result, error) {

@@ -17,6 +17,7 @@ import (
 	"mainstem/cluster"
 	"mainstem/httpapi"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 const lateMark = "a-late-secret"
@@ -78,6 +79,7 @@ func proposeLateTo(t *testing.T, n *Node, name stream.Name) {
 }
 
 func TestRefusedWritesOfAnErasedFolderReachNoDisk(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	for _, block := range []string{"&block=3600", ""} {
 		inBubble(t, func(t *testing.T, dir string) {
 			c := New(t, Options{Dir: dir, OnDisk: true, HTTP: func(cfg *httpapi.Config) {
@@ -112,6 +114,7 @@ func TestRefusedWritesOfAnErasedFolderReachNoDisk(t *testing.T) {
 }
 
 func TestAStaleReplicaRefusesNoWrite(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir})
 		eraseUser(t, c, "&block=3600")
@@ -134,6 +137,7 @@ func TestAStaleReplicaRefusesNoWrite(t *testing.T) {
 }
 
 func TestALateWriteInTheLogCausesAnotherRound(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	for _, crashes := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, dir string) {
 			c := New(t, Options{Dir: dir, OnDisk: true})
@@ -178,6 +182,7 @@ func TestALateWriteInTheLogCausesAnotherRound(t *testing.T) {
 }
 
 func TestAnUpgradedMemberRemovesTheLateWritesThatItHasNotNoted(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir, OnDisk: true, Cluster: func(cfg *cluster.Config) { cfg.Level = new(byte(stream.BlocksFeatureLevel)) }})
 		leader := c.WaitLeader()
@@ -215,6 +220,7 @@ func TestAnUpgradedMemberRemovesTheLateWritesThatItHasNotNoted(t *testing.T) {
 }
 
 func TestLateWritesCauseFewRoundsAndSpareEarlierErases(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 		if err != nil {
@@ -241,6 +247,7 @@ func TestLateWritesCauseFewRoundsAndSpareEarlierErases(t *testing.T) {
 }
 
 func TestALateWriteCountsUntilAStoppedMemberHasRemovedIt(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir, OnDisk: true, EraseGrace: 5 * time.Second})
 		id := eraseUser(t, c, "&block=3600")
@@ -287,6 +294,7 @@ func TestALateWriteCountsUntilAStoppedMemberHasRemovedIt(t *testing.T) {
 }
 
 func TestLateWritesDoNotHoldUpALaterErase(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir, Nodes: 1})
 		own, n := eraseUser(t, c, "&block=3600"), c.WaitLeader()

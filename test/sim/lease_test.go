@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 const lease = 5 * time.Second
@@ -51,6 +52,7 @@ func expectData(t *testing.T, n *Node, want string) {
 }
 
 func TestAStreamEndsWhenItsWriterStops(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir})
 		time.Sleep(time.Second) // The members exchange their feature levels.
@@ -76,6 +78,7 @@ func TestAStreamEndsWhenItsWriterStops(t *testing.T) {
 }
 
 func TestAnElectionRestartsAllLeases(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	const streams = 10_000
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir})
@@ -102,6 +105,7 @@ func TestAnElectionRestartsAllLeases(t *testing.T) {
 }
 
 func TestLeasesWorkAfterARestartWithoutOneMember(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir})
 		time.Sleep(2 * time.Second)
@@ -116,6 +120,7 @@ func TestLeasesWorkAfterARestartWithoutOneMember(t *testing.T) {
 }
 
 func TestHeartbeatsKeepALeaseUnderRandomFaults(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	for _, seed := range []uint64{1, 2, 3} {
 		inBubble(t, func(t *testing.T, dir string) {
 			c := New(t, Options{Dir: dir, Seed: seed, Delay: 3 * time.Millisecond})

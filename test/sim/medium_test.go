@@ -13,6 +13,7 @@ import (
 
 	"mainstem/cluster"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 const mediumBytes = 3000
@@ -38,6 +39,7 @@ func appendOverlapping(t *testing.T, n *Node, name string, last int) {
 }
 
 func TestPackedMediumAppendsSurviveTheLossOfADirectory(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	for name, loss := range map[string]struct {
 		nodes int
 		cause func(*testing.T, *Cluster, string)

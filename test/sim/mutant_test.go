@@ -13,6 +13,7 @@ import (
 	"mainstem/cluster"
 	"mainstem/httpapi"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // mutantSeeds is the number of seeds of which at least one must detect a mutant.
@@ -20,6 +21,7 @@ const mutantSeeds = 3
 
 // TestMutantsAreDetected breaks guarantees on purpose, and checks that Check reports it.
 func TestMutantsAreDetected(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	mutants := map[string]struct {
 		change func(*Options)
 		want   string // part of an expected error

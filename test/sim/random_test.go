@@ -14,6 +14,7 @@ import (
 
 	"mainstem/cluster"
 	"mainstem/httpapi"
+	"mainstem/test/tiers"
 )
 
 // faultTime is the virtual time for which a scenario injects faults.
@@ -99,19 +100,20 @@ var (
 	seedCount = flag.Uint("seeds", 1, "the number of consecutive seeds")
 )
 
-// seeds returns the seeds that the flags -seed and -seeds select. Without them, -short selects
-// the first seed, and other runs select three seeds and a random one.
+// seeds returns the seeds that the flags -seed and -seeds select. Without them, the release tier has
+// three seeds and a random one, the soak tier has 200, and the others have one.
 func seeds() []uint64 {
 	selected := false
 	flag.Visit(func(f *flag.Flag) { selected = selected || f.Name == "seed" || f.Name == "seeds" })
+	count := *seedCount
 	switch {
 	case selected:
-	case testing.Short():
-		return []uint64{1}
-	default:
+	case tiers.Includes(tiers.Soak):
+		count = 200
+	case tiers.Includes(tiers.Release):
 		return []uint64{1, 2, 3, rand.Uint64N(1 << 32)}
 	}
-	list := make([]uint64, *seedCount)
+	list := make([]uint64, count)
 	for i := range list {
 		list[i] = *firstSeed + uint64(i)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 func TestReadsSeeAcknowledgedWrites(t *testing.T) {
@@ -141,6 +142,7 @@ func isolateAndRead(t *testing.T, dir string, leads bool) {
 // TestReadIndexOfAnIdleCluster requests read indexes while the last entries of the log are
 // configuration entries or empty.
 func TestReadIndexOfAnIdleCluster(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir})
 		count := 0

@@ -12,6 +12,7 @@ import (
 	"mainstem/cluster"
 	"mainstem/cluster/consensus"
 	"mainstem/storage"
+	"mainstem/test/tiers"
 )
 
 var errInterrupted = errors.New("sim: the step is interrupted")
@@ -142,6 +143,7 @@ func (a *tightReturn) wantReturned() {
 }
 
 func TestAVoterWithoutRoomReturnsAfterACrashAtEachStep(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	for name, interrupt := range map[string]func(*tightReturn){
 		"no crash": func(a *tightReturn) { a.Start(a.away) },
 		"after the stand-in": func(a *tightReturn) {
@@ -182,6 +184,7 @@ func TestAVoterWithoutRoomReturnsAfterACrashAtEachStep(t *testing.T) {
 
 // Raft compares the logs of candidates with the last entry of the voter.
 func TestAVoterWithoutItsDatabaseKeepsItsLastEntryAndServesNoReads(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		a := startTightReturn(t, dir)
 		term := a.status(a.leader).Term
@@ -213,6 +216,7 @@ func TestAVoterWithoutItsDatabaseKeepsItsLastEntryAndServesNoReads(t *testing.T)
 
 // The next leader needs the vote of the voter. It has all entries in its log, so Raft alone would send no snapshot.
 func TestAVoterWithoutItsDatabaseReturnsThroughAnotherLeader(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	for _, isMidway := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, dir string) {
 			a := startTightReturn(t, dir)
@@ -241,6 +245,7 @@ func TestAVoterWithoutItsDatabaseReturnsThroughAnotherLeader(t *testing.T) {
 
 // After a restart, a leader takes no snapshot before its first commit, for which it needs the voter without a database.
 func TestAVoterWithoutItsDatabaseReturnsThroughARestartedLeader(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	for name, beforeTheLoss := range map[string]func(*tightReturn){
 		"that has seen the discard": func(a *tightReturn) {
 			a.startUntilDiscarded()
@@ -277,6 +282,7 @@ func TestAVoterWithoutItsDatabaseReturnsThroughARestartedLeader(t *testing.T) {
 }
 
 func TestAVoterKeepsItsDatabaseIfTheSnapshotCannotFit(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		a := startTightReturn(t, dir)
 		a.disk.isTooSmall.Store(true)
@@ -295,6 +301,7 @@ func TestAVoterKeepsItsDatabaseIfTheSnapshotCannotFit(t *testing.T) {
 }
 
 func TestAnEraseKeepsTheLogDuringAReboot(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir})
 		n := c.WaitLeader()
@@ -312,6 +319,7 @@ func TestAnEraseKeepsTheLogDuringAReboot(t *testing.T) {
 }
 
 func TestRoutineReclamationKeepsTheLogForAnAbsentMember(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	for name, isReplica := range map[string]bool{"voter": false, "read replica": true} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, dir string) {

@@ -14,6 +14,7 @@ import (
 	"mainstem/cluster/clustertest"
 	"mainstem/cluster/consensus"
 	"mainstem/storage/datadir"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -99,6 +100,7 @@ func (s *slowReturn) wantReturned() {
 
 // The snapshot would keep each table that the erase rewrites.
 func TestAnEraseWaitsForATransfer(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		s := startSlowReturn(t, dir, 0)
 		sent := s.snapshotInTransfer()
@@ -112,6 +114,7 @@ func TestAnEraseWaitsForATransfer(t *testing.T) {
 }
 
 func TestAnEraseEndsALongTransferButNotTheNextOne(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		s := startSlowReturn(t, dir, 8*time.Second)
 		eraseFolder(t, s.leader)
@@ -131,6 +134,7 @@ func TestAnEraseEndsALongTransferButNotTheNextOne(t *testing.T) {
 }
 
 func TestAppendsComeBeforeABackup(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		var free atomic.Uint64
 		free.Store(diskBytes)
@@ -163,6 +167,7 @@ func TestAppendsComeBeforeABackup(t *testing.T) {
 }
 
 func TestAppendsComeBeforeATransfer(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	for name, keepBytes := range map[string]func(*slowReturn){
 		"deleted data": func(s *slowReturn) {
 			for i := range 20 {
@@ -210,6 +215,7 @@ func (r smallReplica) Room(bool) int64 {
 }
 
 func TestAVoterWithoutRoomForDeletedDataGetsASnapshotInstead(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		var isSmall atomic.Bool
 		c := New(t, Options{Dir: dir, Replica: func(n *Node, r consensus.Replica) consensus.Replica {

@@ -11,6 +11,7 @@ import (
 
 	"mainstem/httpapi"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // differentRules gives each start of a node another TTL, as during a change of the settings.
@@ -65,9 +66,10 @@ func readRun(t *testing.T, c *Cluster, random *rand.Rand, name string, n int) (d
 }
 
 func TestRulesHoldUnderRandomFaults(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	const runs, faultTime = 18, 18 * time.Second
 	list := seeds()
-	if *seedCount == 1 {
+	if *seedCount == 1 && !tiers.Includes(tiers.Soak) {
 		list = list[len(list)-1:]
 	}
 	for _, seed := range list {

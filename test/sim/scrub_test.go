@@ -18,6 +18,7 @@ import (
 	"mainstem/storage"
 	"mainstem/storage/scrub"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // With scrubOften, a pass over the small database begins every scrubInterval.
@@ -107,6 +108,7 @@ func expectRestore(t *testing.T, c *Cluster, victim *Node) {
 // TestDivergedReplicaStopsServing changes the database of one node. No checksum of a file detects
 // this, only the comparison with the other nodes.
 func TestDivergedReplicaStopsServing(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	for name, isLeader := range map[string]bool{"follower": false, "leader": true} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, dir string) {
@@ -170,6 +172,7 @@ func TestDivergedReplicaStopsServing(t *testing.T) {
 
 // TestScrubFindsDamagedTables damages files that no client reads.
 func TestScrubFindsDamagedTables(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	for name, isLeader := range map[string]bool{"follower": false, "leader": true} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, dir string) {
@@ -193,6 +196,7 @@ func TestScrubFindsDamagedTables(t *testing.T) {
 
 // TestReadsOfDamagedTablesStopServing reads damaged files. No response may have wrong data.
 func TestReadsOfDamagedTablesStopServing(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		c, victim := clusterWithData(t, dir, false, nil) // the scrub runs too seldom to detect the damage first
 		damageTables(t, c, victim)
@@ -266,6 +270,7 @@ func mismatches(t *testing.T, n *Node) (sum float64) {
 
 // TestFindsOfDamageEndWithTheData uses the status of the damaged node, which has the conditions of all.
 func TestFindsOfDamageEndWithTheData(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	for kind, damage := range map[*conditions.Kind]func(*testing.T, *Cluster, *Node){
 		conditions.DamageFound: func(t *testing.T, c *Cluster, n *Node) { damageTables(t, c, n) },
 		conditions.ReplicasDiffer: func(t *testing.T, _ *Cluster, n *Node) {

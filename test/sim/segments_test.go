@@ -17,6 +17,7 @@ import (
 	"mainstem/internal/durable"
 	"mainstem/storage"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // randomText returns data that no compression changes.
@@ -75,6 +76,7 @@ func wantContent(t *testing.T, c *Cluster, name, want string) {
 }
 
 func TestLargeAppendsStayInTheSegmentsOfTheLog(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir, OnDisk: true, Cluster: func(cfg *cluster.Config) { cfg.TrailingLogs = 2 }})
 		const size = 2 * stream.PackedBytesMin
@@ -145,6 +147,7 @@ func TestLargeAppendsStayInTheSegmentsOfTheLog(t *testing.T) {
 }
 
 func TestLargeBodiesOfCreationsStayInTheSegmentsOfTheLog(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	for level, want := range map[byte]bool{stream.PackedCreateFeatureLevel - 1: false, stream.PackedCreateFeatureLevel: true} {
 		inBubble(t, func(t *testing.T, dir string) {
 			c := New(t, Options{Dir: dir, OnDisk: true, Nodes: 1, Cluster: func(cfg *cluster.Config) { cfg.Level = &level }})
@@ -178,6 +181,7 @@ func TestLargeBodiesOfCreationsStayInTheSegmentsOfTheLog(t *testing.T) {
 }
 
 func TestArchivedLargeAppendsLeaveTheirSegments(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		b := newBucket(1)
 		c := New(t, Options{Dir: dir, OnDisk: true, Nodes: 1, Tier: b.configure,

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mainstem/httpapi"
+	"mainstem/test/tiers"
 )
 
 // sharingWriter appends the numbers from 0 to several streams. It sends shared requests to random nodes, and falls back
@@ -153,6 +154,7 @@ func withSharingWriters(t *testing.T, seed uint64, faults func(c *Cluster, sendi
 }
 
 func TestSharedAppendsSurviveKilledLeaders(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	interrupted := withSharingWriters(t, 1, func(c *Cluster, sending <-chan string) {
 		// Each leader dies between the arrival and the commit of a request, which it or a follower has received.
 		for _, crash := range []struct {
@@ -179,8 +181,9 @@ func TestSharedAppendsSurviveKilledLeaders(t *testing.T) {
 }
 
 func TestSharedAppendsAreStoredOnceUnderRandomFaults(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	list := seeds()
-	if *seedCount == 1 {
+	if *seedCount == 1 && !tiers.Includes(tiers.Soak) {
 		list = list[len(list)-1:]
 	}
 	for _, seed := range list {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mainstem/cluster"
+	"mainstem/test/tiers"
 )
 
 // TestLaggingNodeIsRestoredFromASnapshot stops each node until the others have deleted the log
@@ -71,6 +72,7 @@ func (f failingMachine) Restore(source io.ReadCloser) error {
 // TestNodeSurvivesACrashDuringARestore crashes a node that has received a snapshot and not restored
 // it. Its log and its database are older than the snapshot.
 func TestNodeSurvivesACrashDuringARestore(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		var failures atomic.Int64
 		c := New(t, Options{Dir: dir, Seed: 4,
@@ -112,6 +114,7 @@ func TestNodeSurvivesACrashDuringARestore(t *testing.T) {
 }
 
 func TestSnapshotIsSentAgainAfterAFailedRestore(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		var failures atomic.Int64
 		c := New(t, Options{Dir: dir, Seed: 4,

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"mainstem/stream/subs"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -81,6 +82,7 @@ func operate(t *testing.T, c *Cluster, random *rand.Rand, deadline time.Time) {
 }
 
 func TestTheQueueLosesNoStreamUnderRandomFaults(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	const seed, streams, duration = 1, 8, 25 * time.Second
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir, Seed: seed, Delay: 3 * time.Millisecond, Subscriptions: true})

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"mainstem/stream/subs"
+	"mainstem/test/tiers"
 )
 
 var jsonType = Headers{"Content-Type": "application/json"}
@@ -66,6 +67,7 @@ func work(t *testing.T, c *Cluster, random *rand.Rand, id string, deadline time.
 }
 
 func TestEveryCloseWakesAWorkerUnderRandomFaults(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	const seed = 1
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir, Seed: seed, Delay: 3 * time.Millisecond, Subscriptions: true})

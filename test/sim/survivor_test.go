@@ -4,9 +4,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"mainstem/test/tiers"
 )
 
 func TestSurvivorThatRestartsDoesNotClaimThatAStreamIsMissing(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir, Seed: 5})
 		local := Headers{"Stream-Read-Consistency": "local"}

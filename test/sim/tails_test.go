@@ -12,6 +12,7 @@ import (
 	"mainstem/node/recovery"
 	"mainstem/storage"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // exportedPairs is a backup in memory.
@@ -55,6 +56,7 @@ func restoreInPlace(t *testing.T, c *Cluster, id string) {
 
 // The scenarios with random faults cover power cuts and received snapshots.
 func TestTailsSurviveARollbackAndARestore(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		level, held := byte(stream.FeatureLevel), stream.FeatureLevel-1
 		c := New(t, Options{Dir: dir, OnDisk: true, Nodes: 1, ChecksTails: true, Cluster: func(cfg *cluster.Config) {

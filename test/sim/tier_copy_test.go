@@ -13,6 +13,7 @@ import (
 
 	"mainstem/storage/tier"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // copyCluster stops a cluster and copies its data directories. The copy is not running.
@@ -53,6 +54,7 @@ func withArchiveOnDisk(t *testing.T, nodes int, test func(t *testing.T, c *Clust
 }
 
 func TestACopyOnAnotherMachineDeletesNothing(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	deleteStream := func(t *testing.T, c *Cluster) { request(t, c.Node("n1"), "DELETE", "kept", nil, "", 204) }
 	for name, test := range map[string]struct {
 		nodes int
@@ -94,6 +96,7 @@ func TestACopyOnAnotherMachineDeletesNothing(t *testing.T) {
 // A copy of a running cluster has the name of its current receipt. The original must answer in time,
 // although the copy has a much shorter tier.delete_after.
 func TestACopyWaitsForTheAnswerOfARunningOriginal(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withArchiveOnDisk(t, 1, func(t *testing.T, c *Cluster, b *bucket) {
 		restartWithTier(c, func(n *Node, cfg *tier.Config) {
 			b.configure(n, cfg)
@@ -114,6 +117,7 @@ func TestACopyWaitsForTheAnswerOfARunningOriginal(t *testing.T) {
 }
 
 func TestACopyWritesNothingUntilItsOriginalIsRemoved(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withArchiveOnDisk(t, 1, func(t *testing.T, c *Cluster, b *bucket) {
 		other, before := copyCluster(t, c)(b.configure), b.content()
 		request(t, other.Node("n1"), "DELETE", "kept", nil, "", 204)
@@ -131,6 +135,7 @@ func TestACopyWritesNothingUntilItsOriginalIsRemoved(t *testing.T) {
 }
 
 func TestRestartsDoNotStopAnEraseInTheTier(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 		n := c.Node("n1")
 		request(t, n, "PUT", "fork", Headers{"Stream-Forked-From": Base + "secret"}, "", 201)
@@ -149,6 +154,7 @@ func TestRestartsDoNotStopAnEraseInTheTier(t *testing.T) {
 }
 
 func TestACopyWaitsOnlyForAnOriginalWithTheSameStore(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	at := func(b *bucket, url string) func(*Node, *tier.Config) {
 		return func(n *Node, cfg *tier.Config) {
 			b.configure(n, cfg)

@@ -10,6 +10,7 @@ import (
 
 	"mainstem/storage/tier"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // withChats runs a test with one node, whose only object has 40 chats with two appends each.
@@ -44,6 +45,7 @@ func (b *bucket) copiesOf(text string) (count int) {
 }
 
 func TestRepeatedErasesShareTheirRewrites(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	const deleteAfter = 30 * time.Second
 	for name, remove := range map[string]func(t *testing.T, n *Node, chat string){
 		"delete": func(t *testing.T, n *Node, chat string) { request(t, n, "DELETE", chat, nil, "", 204) },
@@ -80,6 +82,7 @@ func TestRepeatedErasesShareTheirRewrites(t *testing.T) {
 }
 
 func TestTheStatusOfAnEraseOnlyAdvancesAmongManyOthers(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	const deleteAfter = 20 * time.Second
 	withChats(t, deleteAfter, func(t *testing.T, _ *Cluster, b *bucket, n *Node) {
 		var ids []uint64
@@ -110,6 +113,7 @@ func TestTheStatusOfAnEraseOnlyAdvancesAmongManyOthers(t *testing.T) {
 }
 
 func TestACompleteEraseRemainsSoWhenMembersChange(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir})
 		time.Sleep(5 * time.Second) // for the feature level
@@ -131,6 +135,7 @@ func TestACompleteEraseRemainsSoWhenMembersChange(t *testing.T) {
 
 // A view keeps a round waiting, as a backup does.
 func TestACompleteEraseRemainsSoWhileTheLeaderWaitsInTheNextRound(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir})
 		time.Sleep(5 * time.Second) // for the feature level
@@ -178,6 +183,7 @@ func (s flakyStore) Put(ctx context.Context, name string, content []byte) error 
 }
 
 func TestRegularFailuresOfUploadsDoNotBlockAnErase(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	const deleteAfter = 40 * time.Second
 	withChats(t, deleteAfter, func(t *testing.T, c *Cluster, b *bucket, _ *Node) {
 		var fails atomic.Bool
@@ -207,6 +213,7 @@ func TestRegularFailuresOfUploadsDoNotBlockAnErase(t *testing.T) {
 }
 
 func TestANewLeaderKeepsTheTimeOfAnOrphan(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	const deleteAfter = 5 * time.Minute
 	withChats(t, deleteAfter, func(t *testing.T, c *Cluster, b *bucket, n *Node) {
 		s, _ := n.Engine.Tier().State()
@@ -221,6 +228,7 @@ func TestANewLeaderKeepsTheTimeOfAnOrphan(t *testing.T) {
 }
 
 func TestOnlyALeaderThatAloneLacksTheStoreHandsOver(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 		old := c.WaitLeader()
 		term := old.Cluster.Status(t.Context()).Term

@@ -11,6 +11,7 @@ import (
 
 	"mainstem/storage/tier"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // refusingStore fails to put and to delete objects with the text "refuse", and hangs in reads of 8 bytes.
@@ -63,6 +64,7 @@ func eraseSecret(t *testing.T, n *Node) {
 }
 
 func TestAnOldCopyOfAClusterDeletesNoObjects(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 		s, _ := c.WaitLeader().Engine.Tier().State()
 		own := tier.ReceiptName(s.Owner, s.Last)
@@ -86,6 +88,7 @@ func TestAnOldCopyOfAClusterDeletesNoObjects(t *testing.T) {
 }
 
 func TestAnEraseContinuesDespiteOtherFailuresOfTheTier(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	for _, failure := range []string{"index", "upload", "member"} {
 		withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 			switch name := b.find("password"); failure {
@@ -108,6 +111,7 @@ func TestAnEraseContinuesDespiteOtherFailuresOfTheTier(t *testing.T) {
 }
 
 func TestADamagedExtentWaitsForItsRepairAndDelaysNoUploads(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 		n, name := c.WaitLeader(), b.find("password")
 		intact := b.content()[name]
@@ -129,6 +133,7 @@ func TestADamagedExtentWaitsForItsRepairAndDelaysNoUploads(t *testing.T) {
 }
 
 func TestAnUndeletableOrphanStopsNoOtherUpkeep(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 		s, _ := c.WaitLeader().Engine.Tier().State()
 		receipt := tier.ReceiptName(s.Owner, s.Last)
@@ -144,6 +149,7 @@ func TestAnUndeletableOrphanStopsNoOtherUpkeep(t *testing.T) {
 }
 
 func TestSmallReadsOfAnExtentNeedNoDiskCache(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 		n := restartWithTier(c, func(n *Node, cfg *tier.Config) {
 			b.configure(n, cfg)
@@ -160,6 +166,7 @@ func TestSmallReadsOfAnExtentNeedNoDiskCache(t *testing.T) {
 }
 
 func TestAHungStoreDoesNotBlockCachedReads(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 		n := restartWithTier(c, b.configureRefusing)
 		wantRead(t, n, "")
@@ -177,6 +184,7 @@ func TestAHungStoreDoesNotBlockCachedReads(t *testing.T) {
 }
 
 func TestALeaderWithoutAStoreRemovesErasedExtents(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withArchive(t, func(t *testing.T, c *Cluster, _ *bucket) {
 		request(t, c.Node("n1"), "GET", "secret?offset=-1", nil, "", 200)
 		n := restartWithTier(c, nil)
@@ -189,6 +197,7 @@ func TestALeaderWithoutAStoreRemovesErasedExtents(t *testing.T) {
 }
 
 func TestCompactedStreamsCauseNoTinyObjects(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 		n := c.WaitLeader()
 		request(t, n, "PUT", "state", Headers{"Content-Type": "application/json", "Stream-Compact": "state"},
@@ -206,6 +215,7 @@ func TestCompactedStreamsCauseNoTinyObjects(t *testing.T) {
 }
 
 func TestDeleteAfterLimitsTheAgeOfDeletedData(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 		n := restartWithTier(c, func(n *Node, cfg *tier.Config) {
 			b.configure(n, cfg)
@@ -219,6 +229,7 @@ func TestDeleteAfterLimitsTheAgeOfDeletedData(t *testing.T) {
 }
 
 func TestQueuedRewritesWaitForANewMember(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 		const objects = 8
 		n := c.WaitLeader()
@@ -261,6 +272,7 @@ func (s staleStore) Walk(ctx context.Context, dir string, visit func(string) err
 }
 
 func TestAReceiptThatIsDeletedDuringAListingIsNoConflict(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 		s, _ := c.WaitLeader().Engine.Tier().State()
 		id := stream.ObjectID{Epoch: 1, Sequence: 1}

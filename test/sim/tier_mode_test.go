@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 func setTierMode(t *testing.T, c *Cluster, mode stream.TierMode) {
@@ -19,6 +20,7 @@ func setTierMode(t *testing.T, c *Cluster, mode stream.TierMode) {
 }
 
 func TestTheModeOfTheTierChangesUnderLoadAndCrashes(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		b := newBucket(1)
 		c, h := New(t, Options{Dir: dir, Tier: b.configure}), NewHistory()
@@ -63,6 +65,7 @@ func TestTheModeOfTheTierChangesUnderLoadAndCrashes(t *testing.T) {
 }
 
 func TestARecallWaitsForTheRepairOfAnObject(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 		n, name := c.WaitLeader(), b.find(archivedText)
 		last, _, _ := n.Engine.Tier().LastExtent(stream.Offset{Incarnation: math.MaxUint64})
@@ -85,6 +88,7 @@ func TestARecallWaitsForTheRepairOfAnObject(t *testing.T) {
 }
 
 func TestTheTierDoesNotResumeInAnIncompleteStore(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	for _, remedy := range []string{"copy", "placeholder", "release"} {
 		withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 			n, name := c.WaitLeader(), b.find(archivedText)
@@ -120,6 +124,7 @@ func TestTheTierDoesNotResumeInAnIncompleteStore(t *testing.T) {
 }
 
 func TestANewLeaderDeletesTheMarkerOfADroppedClaim(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 		marker := b.find("/marker-")
 		setTierMode(t, c, stream.TierOff)

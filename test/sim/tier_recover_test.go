@@ -9,6 +9,7 @@ import (
 
 	"mainstem/storage/tier"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // parseBucket returns the parts of all objects, ordered by position.
@@ -50,6 +51,7 @@ func recoverAppends(t *testing.T, parts []tier.Part, s stream.Span) (appends []s
 }
 
 func TestStreamsAreRecoveredFromTheBucketAlone(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 		n, later, forked := c.WaitLeader(), strings.Repeat("later ", 400), strings.Repeat("forked ", 400)
 		request(t, n, "PUT", "fork", Headers{"Stream-Forked-From": Base + "kept"}, "", 201)

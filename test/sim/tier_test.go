@@ -12,6 +12,7 @@ import (
 	"mainstem/cluster"
 	"mainstem/storage/tier"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 var archivedText = strings.Repeat("history ", 200)
@@ -77,6 +78,7 @@ func TestFailuresOfTheTierAreExplained(t *testing.T) {
 }
 
 func TestReadersShareARequestAndTheCacheSurvivesARestart(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 		b.reads.Store(0)
 		var readers sync.WaitGroup
@@ -95,6 +97,7 @@ func TestReadersShareARequestAndTheCacheSurvivesARestart(t *testing.T) {
 }
 
 func TestEraseRemovesDataFromSharedObjectsAndCaches(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 		n := c.Node("n1")
 		cached := func() int {
@@ -167,6 +170,7 @@ func TestOnlyFencedObjectsOfThisClusterAreOrphans(t *testing.T) {
 }
 
 func TestNothingIsArchivedInAStoreThatIsNotShared(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir, Tier: func(n *Node, cfg *tier.Config) { newBucket(1).configure(n, cfg) }})
 		request(t, c.Node("n1"), "PUT", "kept", text, archivedText, 201)
@@ -179,6 +183,7 @@ func TestNothingIsArchivedInAStoreThatIsNotShared(t *testing.T) {
 }
 
 func TestVerifyChecksDeletedExtentsThatABackupHolds(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 		n, name := c.WaitLeader(), b.find("password")
 		n.Tier.Submit(t.Context(), stream.HoldObjects{ID: "b"})

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"mainstem/test/tiers"
 )
 
 // timerGroup has one stream for each timer. The tests reach a late time by setting all clocks.
@@ -91,6 +93,7 @@ func (g timerGroup) restart() {
 }
 
 func TestTimersSurviveElectionsWrongClocksAndARestart(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		const many, delay = 300, 20 * time.Hour // more than one command visits; less than wrongSkew
 		g := newTimerGroup(t, Options{Dir: dir, Delay: 3 * time.Millisecond})
@@ -130,6 +133,7 @@ func TestTimersSurviveElectionsWrongClocksAndARestart(t *testing.T) {
 }
 
 func TestTimersAndPatternsSurviveARestore(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	inBubble(t, func(t *testing.T, dir string) {
 		g := newTimerGroup(t, Options{Dir: dir, OnDisk: true, Nodes: 1})
 		g.set("early", 3, time.Minute)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"mainstem/test/tiers"
 )
 
 const (
@@ -83,6 +85,7 @@ func TestReadsRenewTTLWithSkewedClocks(t *testing.T) {
 }
 
 func TestHeadDoesNotRenewTTL(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withSkewedClocks(t, func(t *testing.T, c *Cluster) {
 		request(t, c.Node("n2"), "PUT", "s", ttlHeaders, "x", 201)
 		t.Logf("%d requests", expectExpiry(t, c, "s", time.Now().Add(ttl)))
@@ -90,6 +93,7 @@ func TestHeadDoesNotRenewTTL(t *testing.T) {
 }
 
 func TestAppendsRenewTTLThroughEveryNode(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withSkewedClocks(t, func(t *testing.T, c *Cluster) {
 		request(t, c.Node("n3"), "PUT", "s", ttlHeaders, "x", 201)
 		for i := range 30 {
@@ -101,6 +105,7 @@ func TestAppendsRenewTTLThroughEveryNode(t *testing.T) {
 }
 
 func TestExpiryTimeIsNotRenewed(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withSkewedClocks(t, func(t *testing.T, c *Cluster) {
 		due := time.Now().Add(4 * time.Second) // The median of the clocks is correct.
 		h := Headers{"Content-Type": "text/plain", "Stream-Expires-At": due.UTC().Format(time.RFC3339Nano)}
@@ -115,6 +120,7 @@ func TestExpiryTimeIsNotRenewed(t *testing.T) {
 }
 
 func TestLiveReadersRenewTTL(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	open := map[string]func(t *testing.T, ctx context.Context, n *Node, at string){
 		"sse": func(t *testing.T, ctx context.Context, n *Node, at string) {
 			tail, reply, err := n.Follow(ctx, "s", at)
@@ -172,6 +178,7 @@ func TestLiveReadersRenewTTL(t *testing.T) {
 // TestLateReadRenewsALongTTL reads shortly before the end of a TTL of more than 10 s. For these,
 // nodes collect renewals before they propose them.
 func TestLateReadRenewsALongTTL(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withSkewedClocks(t, func(t *testing.T, c *Cluster) {
 		h := Headers{"Content-Type": "text/plain", "Stream-TTL": "12"}
 		for _, n := range c.Running() {
@@ -188,6 +195,7 @@ func TestLateReadRenewsALongTTL(t *testing.T) {
 }
 
 func TestRenewalsThroughManyNodesDoNotShortenTTL(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	withSkewedClocks(t, func(t *testing.T, c *Cluster) {
 		h := Headers{"Content-Type": "text/plain", "Stream-TTL": "20"}
 		request(t, c.Node("n1"), "PUT", "s", h, strings.Repeat("x", 100), 201)

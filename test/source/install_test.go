@@ -9,11 +9,12 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // TestClientsInstallFromGit runs the install guide's commands against a local repository with the last commit.
 func TestClientsInstallFromGit(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	t.Parallel()
 	root, host := harness.Root(t), t.TempDir()
 	guide, err := os.ReadFile(filepath.Join(root, "docs/guides/install.md"))

@@ -11,12 +11,13 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 // TestTheCodeHasValidTypesOnMacOS checks all packages and their tests with the files of macOS. It reads only the
 // declarations of the dependencies. go vet would compile them first, which takes minutes.
 func TestTheCodeHasValidTypesOnMacOS(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	t.Parallel()
 	listed := json.NewDecoder(strings.NewReader(harness.Output(t, harness.Root(t), "env", "GOOS=darwin", "GOARCH=arm64",
 		"CGO_ENABLED=0", "go", "list", "-deps", "-test", "-json=ImportPath,Dir,GoFiles,ImportMap,Module", "./...")))

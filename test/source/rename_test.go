@@ -8,13 +8,14 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const goGuide = "docs/guides/go.md"
 
 // TestRenameModule renames a copy of the module and checks that all imports can be resolved.
 func TestRenameModule(t *testing.T) {
-	harness.ReleaseTier(t)
+	tiers.Require(t, tiers.Release)
 	t.Parallel()
 	const renamed = "example.org/streams/mainstem"
 	dir, old := t.TempDir(), harness.Module(t)

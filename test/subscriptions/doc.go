@@ -1,2 +1,2 @@
-// Package subscriptions tests webhooks and pull wakes with real nodes. It needs the flag -e2e.
+// Package subscriptions tests webhooks and pull wakes with real nodes.
 package subscriptions

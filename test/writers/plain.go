@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -54,7 +55,7 @@ func StartPlain(t *testing.T, urls []string) *Plain {
 	t.Helper()
 	// A stopping node closes idle connections at the end of its drain, so the pauses of a writer must be short.
 	writers := plainStreams
-	if harness.Soak() {
+	if tiers.Includes(tiers.Soak) {
 		writers = soakWriters
 	}
 	l := &Plain{Progress: NewProgress(t, writers), stop: make(chan struct{})}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 const ackTimeout = 40 * time.Second
@@ -16,7 +17,7 @@ const slowRate = 100
 
 // Progress counts the acknowledged appends of a load, and sets the speed of its writers. They run at full speed
 // during WaitAcks and at the start of the next step, so that a fault meets many requests. While the test waits
-// for the nodes, they continue slowly and leave the processors to other tests. With -soak, they never slow down.
+// for the nodes, they continue slowly and leave the processors to other tests. In the soak tier, they never slow down.
 type Progress struct {
 	T         *testing.T
 	Acked     atomic.Int64
@@ -36,7 +37,7 @@ func NewProgress(t *testing.T, writers int) *Progress {
 // Acknowledged counts an append, and waits until its writer may send the next one.
 func (p *Progress) Acknowledged() {
 	p.Gap.Tick()
-	if p.Acked.Add(1) < p.fastUntil.Load() || harness.Soak() {
+	if p.Acked.Add(1) < p.fastUntil.Load() || tiers.Includes(tiers.Soak) {
 		return
 	}
 	select {

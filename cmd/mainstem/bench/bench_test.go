@@ -13,6 +13,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"mainstem/test/tiers"
 )
 
 // fakeServer is a minimal server of the protocol that makes errors on purpose.
@@ -152,9 +154,7 @@ func (s *fakeServer) prolong(step string, done float64) {
 }
 
 func TestRunDetectsErrorsOfServer(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	for scenario, set := range map[string]func(*Config){
 		"append":              func(c *Config) { c.Connections, c.Streams = 3, 2 },
 		"batch":               func(c *Config) { c.Connections, c.Streams, c.Batch = 2, 5, 3 },

@@ -8,6 +8,7 @@ import (
 	"mainstem/auth"
 	"mainstem/internal/textfile/textfiletest"
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 func TestConfigCommandsDoNotStartANode(t *testing.T) {
@@ -80,9 +81,7 @@ func TestUsualSpellingsOfSettings(t *testing.T) {
 }
 
 func TestConfigCheckLoadsTheFilesOfANode(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	authority := harness.NewAuthority(t)
 	cert, key := authority.Issue(nil, "127.0.0.1")
 	_, entry, err := auth.NewAPIKey("a", []string{"read"}, []string{"**"})

@@ -15,6 +15,7 @@ import (
 
 	"mainstem/httpapi/adminapi/wire"
 	"mainstem/internal/textfile/textfiletest"
+	"mainstem/test/tiers"
 )
 
 // tokenRecorder starts a server that rejects all requests. take returns the Authorization headers of the requests
@@ -47,9 +48,7 @@ func mustRun(t *testing.T, environ []string, line string) string {
 }
 
 func TestAllCommandsSelectAServerInTheSameWay(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	const dead = "127.0.0.1:1"
 	for _, command := range []string{"stream read x", "list", "export", "cluster status", "subscription list", "health",
 		"doctor", "backup create " + t.TempDir(), "bench append --streams 1 --connections 1"} {

@@ -8,12 +8,12 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"mainstem/test/tiers"
 )
 
 func TestBatchesKeepMessages(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	long := `"` + strings.Repeat("x", batchBytes) + `"`
 	want, err := jsonType.content([]byte(`[ [1, 2] ,null,"\u0000,",` + long + strings.Repeat(`,12345`, 200_000) + "]"))
 	if err != nil || !bytes.HasPrefix(want, []byte("[1, 2]\x00null\x00")) {

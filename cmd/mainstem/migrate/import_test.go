@@ -9,12 +9,11 @@ import (
 	"time"
 
 	"mainstem/client"
+	"mainstem/test/tiers"
 )
 
 func TestImportReadsOneMessageAtATime(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	tiers.Require(t, tiers.CI)
 	const messages, size, readAheadMax = 20_000, 1000, 1 << 20
 	data := base64.StdEncoding.EncodeToString([]byte(strings.Repeat("x", size)))
 	var file strings.Builder

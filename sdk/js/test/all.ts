@@ -1,46 +1,39 @@
-// Runs the tests in one process, with one cluster. The argument ci or release selects one tier.
+// Runs the tests in one process, with one cluster. The variable TIER selects the files; the default is release.
+// A file is in the tier ci unless it has a line such as `// @tier release`. Each tier includes those below it.
 import "./public/untracked.ts"
 import assert from "node:assert/strict"
+import { spawnSync } from "node:child_process"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
-
-/** CI runs all other files. */
-const releaseTier = [
-  // The packed package, the manual's samples, and the matrix of frameworks, runtimes and releases
-  "package.test.ts",
-  "references.test.ts",
-  "public/sessions.test.ts",
-  "public/manual.test.ts",
-  "public/examples.test.ts",
-  "public/versions.test.ts",
-  "public/alone.test.ts",
-  "public/frameworks.test.ts",
-  "public/runtimes.test.ts",
-  "mixed-releases.test.ts",
-  // Randomised tests and long scenarios
-  "kept-events.test.ts",
-  "long-answers.test.ts",
-  "public/chat-model.test.ts",
-  "public/shared-chat-model.test.ts",
-  "public/same-prompts.test.ts",
-  "public/prepare-step.test.ts",
-  "public/runs-pages.test.ts",
-  "public/restore.test.ts",
-]
+import { pathToFileURL } from "node:url"
 
 function listedIn(folder: string): string[] {
-  const list = readFileSync(join(import.meta.dirname, folder, "files.ts"), "utf8")
+  const list = readFileSync(join(folder, "files.ts"), "utf8")
   return [...list.matchAll(/^import "(.+\.test\.ts)"/gm)].map((match) => join(folder, match[1]!))
 }
 
-const files = [...listedIn("."), ...listedIn("public")]
-for (const file of releaseTier) assert.ok(files.includes(file), `${file} does not exist. Correct it in all.ts.`)
-const tier = process.argv[2]
-const selected = files.filter((file) => !tier || tier === (releaseTier.includes(file) ? "release" : "ci"))
-assert.ok(selected.length, `There is no tier ${tier}. Pass ci or release.`)
+function rank(tier: string): number {
+  const index = ["quick", "ci", "release", "soak"].indexOf(tier)
+  assert.ok(index >= 0, `There is no tier ${tier}. Use quick, ci, release or soak.`)
+  return index
+}
+
+const tierOf = (file: string) => /^\/\/ @tier (.*)/m.exec(readFileSync(file, "utf8"))?.[1] ?? "ci"
+const tier = process.env.TIER || "release"
+const files = [...listedIn(import.meta.dirname), ...listedIn(join(import.meta.dirname, "public"))]
+const selected = files.filter((file) => rank(tierOf(file)) <= rank(tier))
+assert.ok(selected.length, `The tier ${tier} has no JavaScript tests. Use ci or a higher tier.`)
+
+// Some long forms need the cluster for themselves, so each file gets its own process.
+if (tier === "soak") {
+  const fails = (file: string) =>
+    spawnSync(process.execPath, [...process.execArgv, file], { stdio: "inherit" }).status !== 0
+  assert.deepEqual(selected.filter(fails), [])
+  process.exit()
+}
 
 // Node.js ends as soon as the tests that it knows have ended. So the nodes start first, and one module then imports all
 // files at once. Otherwise the process could end successfully after its first file.
 await import("./public/cluster.ts")
-const imports = selected.map((file) => `import ${JSON.stringify(import.meta.resolve(`./${file}`))}`)
+const imports = selected.map((file) => `import ${JSON.stringify(pathToFileURL(file))}`)
 await import(`data:text/javascript,${encodeURIComponent(imports.join("\n"))}`)

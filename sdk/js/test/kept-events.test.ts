@@ -1,3 +1,4 @@
+// @tier release
 // The events that the end of a run keeps. SEED selects the first random run.
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"

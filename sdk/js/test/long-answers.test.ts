@@ -1,5 +1,5 @@
-// The messages that servers and tabs build, and the work for a long one. SEED selects the first random answer, and
-// SEEDS their number.
+// @tier release
+// The messages that servers and tabs build, and the work for a long one. SEED selects the first random answer.
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { parsePartialJson, readUIMessageStream, type UIMessage, type UIMessageChunk } from "ai"
@@ -19,7 +19,8 @@ import { Dice, randomChunks } from "./random-events.ts"
 import { setTimes } from "./times.ts"
 
 const firstSeed = Number(process.env.SEED ?? 1)
-const seeds = range(firstSeed, firstSeed + Number(process.env.SEEDS ?? 15))
+const isSoak = process.env.TIER === "soak"
+const seeds = range(firstSeed, firstSeed + (isSoak ? 1000 : 15))
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value ?? null))
 const empty: UIMessage = { id: "a", role: "assistant", parts: [] }
 const earlier: UIMessage = {
@@ -90,7 +91,7 @@ describe("the message of some events", () => {
       const messages = events.flatMap((event) => (live.add(event) ? [live.message] : []))
       assert.equal(messages.length, want.messages.length, `seed ${seed}`)
       for (const [i, message] of messages.entries()) {
-        if (i % 8 && i < messages.length - 1 && !process.env.SEEDS) continue
+        if (i % 8 && i < messages.length - 1 && !isSoak) continue
         assert.deepEqual(plain({ seed, i, message }), plain({ seed, i, message: want.messages[i] }))
       }
     }

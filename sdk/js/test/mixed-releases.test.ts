@@ -1,3 +1,4 @@
+// @tier release
 // Each deploy has servers of the previous release and of today, which continue each other's runs.
 import assert from "node:assert/strict"
 import { execFileSync } from "node:child_process"

@@ -1,3 +1,4 @@
+// @tier release
 import assert from "node:assert/strict"
 import { execFile } from "node:child_process"
 import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs"

@@ -1,3 +1,4 @@
+// @tier release
 // Checks that the references are current, and that their generator notices what they lack.
 import assert from "node:assert/strict"
 import { readFileSync } from "node:fs"

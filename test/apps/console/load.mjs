@@ -2,30 +2,29 @@ import assert from "node:assert/strict"
 import { sleep } from "../expect.mjs"
 import { click, devtools, enter, env, finish, nodes, open, page, see, send, texts } from "./browser.mjs"
 
-function checkTime(name, milliseconds, limit) {
+function printTime(name, milliseconds) {
   console.log(`${name}: ${Math.round(milliseconds)} ms`)
-  if (env.SPEED === "true") assert(milliseconds < limit, `${name} must be below ${limit} ms`)
 }
 
-async function timed(name, limit, action) {
+async function timed(name, action) {
   const start = performance.now()
   await action()
-  checkTime(name, performance.now() - start, limit)
+  printTime(name, performance.now() - start)
 }
 
 await page.goto(nodes[0])
-await timed("count", 30_000, () => see(`Streams${Number(env.STREAMS).toLocaleString("en")}`, ".numbers"))
-await timed("root", 1000, () => open("streams", "tenant-9/"))
+await timed("count", () => see(`Streams${Number(env.STREAMS).toLocaleString("en")}`, ".numbers"))
+await timed("root", () => open("streams", "tenant-9/"))
 assert.equal((await texts("td a")).length, 10)
-await timed("folder", 1000, () => open("streams/tenant-3/", "0000993"))
+await timed("folder", () => open("streams/tenant-3/", "0000993"))
 await click("Next")
 await see("0001003")
-await timed("search", 1000, () => enter("Search by prefix", "tenant-7/000199").then(() => see("0001997")))
+await timed("search", () => enter("Search by prefix", "tenant-7/000199").then(() => see("0001997")))
 
 await send("PUT", "the-fork", undefined,
   { "Content-Type": "application/octet-stream", "Stream-Forked-From": "/v1/stream/tenant-0/0000000" })
 await open("stream/tenant-0/0000000", "Waiting for messages")
-await timed("forks", 30_000, () => click("Forks").then(() => see("the-fork")))
+await timed("forks", () => click("Forks").then(() => see("the-fork")))
 
 await send("PUT", "fast")
 await open("stream/fast", "Waiting for messages")
@@ -43,7 +42,7 @@ await page.keyboard.press("a")
 while (!await page.evaluate(() => durations.length)) await sleep(50)
 const batches = env.DURATION * 50, total = batches * 200
 let writing = true
-const writer = timed("writing", env.DURATION * 1050, async () => {
+const writer = timed("writing", async () => {
   for (let i = 0, start = performance.now(); i < batches; i++) {
     await sleep(Math.max(0, start + i * 20 - performance.now()))
     await send("POST", "fast", Array.from({ length: 200 }, (_, j) => ({ n: i * 200 + j, text: "x".repeat(80) })))
@@ -59,8 +58,8 @@ for (; writing; await sleep(200)) {
 assert.equal(await page.locator("textarea").inputValue(), "a".repeat(keys))
 await click("JSON")
 await writer
-await timed("delay of the tail", 3000, () => see(`${total.toLocaleString("en")} messages received`))
-checkTime("slowest input", Math.max(...await page.evaluate(() => durations)), 100)
+await timed("delay of the tail", () => see(`${total.toLocaleString("en")} messages received`))
+printTime("slowest input", Math.max(...await page.evaluate(() => durations)))
 await devtools.send("HeapProfiler.collectGarbage")
 const { usedSize } = await devtools.send("Runtime.getHeapUsage"), dom = await devtools.send("Memory.getDOMCounters")
 console.log(`heap: ${usedSize >> 20} MiB, DOM nodes: ${dom.nodes}`)

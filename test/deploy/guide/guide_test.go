@@ -17,7 +17,7 @@ var loadImage = flag.String("load-image", "", "command that loads an image archi
 // it, except that restore and mistakes need backup, tokens needs keys, and gitops leaves no Helm release.
 func TestGuide(t *testing.T) {
 	if *kubeconfig == "" || *dir == "" {
-		t.Skip("run make test-chart")
+		t.Skip("run make test SUITE=chart")
 	}
 	steps := []struct {
 		name string

@@ -24,7 +24,7 @@ var dir = flag.String("dir", "", "working directory of the manual's commands")
 // TestPrepare fills the working directory with programs, charts and images.
 func TestPrepare(t *testing.T) {
 	if *dir == "" {
-		t.Skip("run make test-chart")
+		t.Skip("run make test SUITE=chart")
 	}
 	harness.NeedHistory(t)
 	for _, program := range []string{"buildah", "jq", "openssl"} {

@@ -19,7 +19,7 @@ var update = flag.Bool("update", false, "write docs/metrics.md")
 // it updates the page.
 func checkMetricsPage(t *testing.T, pages []string) {
 	t.Helper()
-	want := "# Metrics\n\n<!-- make test-monitor FLAGS=-update generates this page from a running cluster. -->\n\n" +
+	want := "# Metrics\n\n<!-- make test SUITE=monitor FLAGS=-update generates this page from a running cluster. -->\n\n" +
 		"`/metrics` returns these metrics. In addition, there are the metrics of the Go runtime\n" +
 		"(`go_…`) and of the process (`process_…`). Metrics with the label `member` or `use` exist only if there is\n" +
 		"another member or a certificate.\n\n| metric | type | labels | meaning |\n|---|---|---|---|\n"

@@ -9,15 +9,17 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 )
 
 var tools = flag.String("tools", "", "directory of the programs, which ../setup.sh path prints")
 
-// toolsDir returns the directory of the programs. It skips the test if the flag -tools is not set.
+// toolsDir returns the directory of the programs. A test that needs them is in the release tier.
 func toolsDir(t *testing.T) string {
 	t.Helper()
+	tiers.Require(t, tiers.Release)
 	if *tools == "" {
-		t.Skip("this test runs with the flag -tools; run make test-monitor")
+		t.Skip("this test runs with the flag -tools; run make test SUITE=monitor")
 	}
 	return *tools
 }

@@ -1,3 +1,4 @@
+// @tier release
 // Runs each scenario with a framework alone and with its adapter, and compares what the tabs and the application
 // observe. Workflow is missing, because it has no streams without a world.
 import assert from "node:assert/strict"

@@ -1,7 +1,8 @@
+// @tier release
 // Random steps of several tabs, some of them old, at servers whose clocks differ by a minute. After each step, a new
 // tab must equal the tab that has acted, no user message may be lost, and no tool may have run twice.
 //
-// SEED selects the first chat. With SOAK_SECONDS, the test goes on with further seeds for this time.
+// SEED selects the first chat. In the soak tier, the test goes on with further seeds for some minutes.
 import assert from "node:assert/strict"
 import { AsyncLocalStorage } from "node:async_hooks"
 import { it } from "node:test"
@@ -11,7 +12,7 @@ import { Agent, approve, openServer, type Page, plain, routesOf, summary } from 
 import { within } from "./streams.ts"
 import { range, timeout, unique, until } from "./support.ts"
 
-const soakMs = Number(process.env.SOAK_SECONDS ?? 0) * 1000
+const soakMs = process.env.TIER === "soak" ? 600_000 : 0
 const stepsPerChat = 30
 const clockOffset = new AsyncLocalStorage<number>()
 

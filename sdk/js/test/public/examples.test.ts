@@ -1,3 +1,4 @@
+// @tier release
 // Runs each example in TypeScript on the pages of the package, and checks its results.
 import assert from "node:assert/strict"
 import { describe, it, type TestContext } from "node:test"

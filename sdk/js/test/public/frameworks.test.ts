@@ -1,3 +1,4 @@
+// @tier release
 // The suite that each adapter must pass. Each scenario runs for all adapters and environments at the same time.
 import assert from "node:assert/strict"
 import { type ChildProcess, fork } from "node:child_process"

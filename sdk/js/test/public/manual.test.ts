@@ -1,3 +1,4 @@
+// @tier release
 // Checks the types of each example in TypeScript on the pages of the package. examples.test.ts runs the examples.
 import assert from "node:assert/strict"
 import { it } from "node:test"

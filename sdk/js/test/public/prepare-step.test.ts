@@ -1,3 +1,4 @@
+// @tier release
 // What `prepareStep` gets and keeps when another server continues its run.
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"

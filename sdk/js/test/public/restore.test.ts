@@ -1,3 +1,4 @@
+// @tier release
 // After a restore, the nodes show runs as unfinished that have ended since the backup. No server may continue them.
 import assert from "node:assert/strict"
 import { mkdtempSync } from "node:fs"

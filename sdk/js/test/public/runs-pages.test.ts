@@ -1,3 +1,4 @@
+// @tier release
 // What each kind of tab shows of a run that changes its server.
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"

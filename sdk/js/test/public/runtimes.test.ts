@@ -1,3 +1,4 @@
+// @tier release
 // Runs runtime-application.ts in workerd, Bun and Deno.
 import assert from "node:assert/strict"
 import { type ChildProcess, spawn } from "node:child_process"

@@ -1,6 +1,7 @@
+// @tier release
 // Each call of the model gets what the AI SDK alone would give it, whatever happens to the server.
 // docs/chat-behaviour.md links to the exceptions.
-// SOAK_SEEDS adds random scripts, and tries each fault at each point.
+// The soak tier adds random scripts, and tries each fault at each point.
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { setTimes } from "../times.ts"
@@ -11,7 +12,7 @@ import { deferred, range, timeout } from "./support.ts"
 
 type Fault = "hand-over" | "hand-over without grace" | "crash" | "crash before"
 
-const seeds = Number(process.env.SOAK_SEEDS ?? 0)
+const seeds = process.env.TIER === "soak" ? 10 : 0
 
 // Each lease, grace and limit of a request outlasts the test, so only the fault can end an attempt.
 const longSeconds = (2 * timeout) / 1000
@@ -40,7 +41,7 @@ const scripts: [ProviderName, Script][] = [
   ]),
 ]
 
-// The faults of the first four scripts that run without SOAK_SEEDS.
+// The faults of the first four scripts that run below the soak tier.
 const usual: [Fault, string][][] = [
   [
     ["hand-over", "model 0 2"],
@@ -129,7 +130,7 @@ async function allFaultsOf(name: ProviderName, script: Script) {
   ]
 }
 
-// After a wait, these tests would follow those that kill the nodes. With SOAK_SEEDS, this file runs alone. The wait
+// After a wait, these tests would follow those that kill the nodes. In the soak tier, this file runs alone. The wait
 // precedes the first test, because --test-force-exit ends the process when no known test is left.
 const faults = seeds ? await Promise.all(scripts.map(([name, script]) => allFaultsOf(name, script))) : usual
 

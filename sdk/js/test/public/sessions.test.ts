@@ -1,3 +1,4 @@
+// @tier release
 // The stores for the sessions of agent SDKs. sdk/python/tests/public/test_sessions.py compares them with those of
 // Python.
 import assert from "node:assert/strict"

@@ -1,8 +1,9 @@
+// @tier release
 // Random actions of three tabs with SharedChat, with lost requests, lost responses, reloads and returns to the chat.
 // After each step, the action is stored or shown as failed, all tabs equal the store, and no model or tool has run
 // twice.
 //
-// SEED selects the first chat. With SOAK_SECONDS, the test goes on with further seeds for this time.
+// SEED selects the first chat. In the soak tier, the test goes on with further seeds for some minutes.
 import assert from "node:assert/strict"
 import { it } from "node:test"
 import { isDeepStrictEqual } from "node:util"
@@ -17,7 +18,7 @@ function referToFiles(message: object): unknown {
   return JSON.parse(JSON.stringify(message).replace(/"[^"]*[?&]mainstem-file=([\da-f]{64})"/g, '"mainstem-file:$1"'))
 }
 
-const soakMs = Number(process.env.SOAK_SECONDS ?? 0) * 1000
+const soakMs = process.env.TIER === "soak" ? 300_000 : 0
 const stepsPerChat = 25
 
 interface Action {

@@ -1,3 +1,4 @@
+// @tier release
 // The adapter with the earlier versions of the AI SDK. Each gets a bundle of the adapter in which `ai` is this version.
 import assert from "node:assert/strict"
 import { mkdirSync, symlinkSync } from "node:fs"

@@ -9,6 +9,8 @@ from test_agents import FRAMEWORKS, open_page
 
 from mainstem._chats.run.run import Run
 
+pytestmark = pytest.mark.tier("release")
+
 __all__ = ["deploy", "open_page"]
 
 

@@ -15,6 +15,8 @@ from mainstem._chats.attempts.backlog import Backlog, Taker
 from mainstem._chats.attempts.leases import LeaseFolder
 from mainstem._chats.attempts.seats import Seats
 
+pytestmark = pytest.mark.tier("release")
+
 
 def entry(key: object, is_closed: bool) -> dict[str, Any]:
     return {"name": f"runs/{key}.new", "closed": is_closed, "created_at": "2026-01-01T00:00:00Z"}

@@ -22,6 +22,8 @@ from cluster import ROOT
 from manual import blocks_of
 from support import files_of_tasks
 
+pytestmark = pytest.mark.tier("release")
+
 
 class Database(sqlite3.Connection):
     """With `crashes`, the receiver ends after its next new row."""

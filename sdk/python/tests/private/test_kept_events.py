@@ -12,6 +12,8 @@ from mainstem._chats.format.messages import build
 
 from cluster import ROOT
 
+pytestmark = pytest.mark.tier("release")
+
 SCENARIOS = json.loads((ROOT / "sdk" / "chat-scenarios.json").read_text())
 EARLIER = {
     "id": "a",

@@ -11,6 +11,8 @@ from mainstem._chats.format.kept_events import KeptEvents
 from mainstem._chats.format.messages import build
 from mainstem._chats.format.previews import Previews
 
+pytestmark = pytest.mark.tier("release")
+
 
 def call(i: int) -> list[Any]:
     return [

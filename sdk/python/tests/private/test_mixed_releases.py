@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from differential import EXPIRED, SOAK_SEEDS, UNKNOWN, Stage, stage
+from differential import EXPIRED, UNKNOWN, Stage, stage
 from providers import Step, question
 from pydantic_ai import Agent, ToolReturn
 from pydantic_ai.models.openai import OpenAIChatModel
@@ -26,6 +26,8 @@ from mainstem.frameworks import pydantic_ai
 
 from cluster import ROOT, Cluster
 from support import send_to_node
+
+pytestmark = pytest.mark.tier("release")
 
 __all__ = ["site", "stage"]
 
@@ -204,7 +206,7 @@ asyncio.run(main(*sys.argv[1:]))
 """
 
 
-@pytest.mark.skipif(not SOAK_SEEDS, reason="three processes import a framework, so make soak runs it")
+@pytest.mark.tier("soak")  # Three processes import a framework.
 @pytest.mark.parametrize("framework", ["openai_agents", "langgraph", "pydantic_ai"])
 async def test_releases_continue_after_each_others_crash(stage: Stage, old_source: Path, framework: str) -> None:
     name, cluster = f"tests/{uuid.uuid4().hex}", stage.cluster

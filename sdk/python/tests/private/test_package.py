@@ -27,6 +27,7 @@ def files_in(directory: Path) -> set[str]:
     return {path.relative_to(directory).as_posix() for path in directory.rglob("*") if path.is_file()}
 
 
+@pytest.mark.tier("release")
 @pytest.mark.parametrize("source", ["wheel", "git"])
 def test_installs_outside_the_checkout(cluster: Cluster, name: str, tmp_path: Path, source: str) -> None:
     # The build and the dependencies use the pinned packages of this environment, so the test needs no registry.
@@ -72,6 +73,7 @@ def test_needs_no_framework(tmp_path: Path) -> None:
     assert re.findall(r'"([\w-]+)', line) == ["aiohttp", "cryptography", "yarl"]
 
 
+@pytest.mark.tier("release")
 @pytest.mark.skipif(sys.version_info < (3, 11), reason="the frameworks have older versions for Python 3.10")
 def test_manual_and_extras_name_the_tested_versions() -> None:
     table = (ROOT / "docs" / "python.md").read_text().partition("| framework | tested version | extra |")[2]

@@ -18,6 +18,8 @@ from cluster import ROOT
 from manual import blocks_of
 from reference import PAGES, IncompleteError, Reference
 
+pytestmark = pytest.mark.tier("release")
+
 # The names that the samples give to objects.
 CLASSES = {"mainstem": Mainstem, "writer": Writer, "chats": Chats, "run": ModelRun, "runs": Runs}
 

@@ -21,6 +21,8 @@ from kombu import Connection
 from cluster import ROOT, Cluster, free_address
 from support import until, variables_with
 
+pytestmark = pytest.mark.tier("release")
+
 EXAMPLE = ROOT / "examples" / "django"
 Start = Callable[..., subprocess.Popen[bytes]]
 

@@ -6,7 +6,11 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from cluster import ROOT, Cluster
+
+pytestmark = pytest.mark.tier("release")
 
 # The blocks of a page. A program can be followed by its output.
 PROGRAM = re.compile(r"^```python\n(.*?)^```\n(?:\n```text\n(.*?)^```)?", re.MULTILINE | re.DOTALL)

@@ -13,6 +13,8 @@ from mainstem import Chats
 from cluster import PROGRAM, VARIABLES, Node, free_address
 from support import Connect, collect, values_of
 
+pytestmark = pytest.mark.tier("release")
+
 
 @pytest.fixture
 def start(tmp_path: Path) -> Iterator[Callable[[str], str]]:

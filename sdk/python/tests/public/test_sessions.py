@@ -125,6 +125,7 @@ async def test_a_batch_that_a_crash_has_cut_stays_invisible(proxy: Proxy, connec
     assert await store.load(KEY) == [next]
 
 
+@pytest.mark.tier("release")
 async def test_each_key_has_its_own_stream_in_both_languages(cluster: Cluster, client: Mainstem, name: str) -> None:
     texts = [".", "..", "a", "a/b", "a%2Fb", "a/", "../a", "~", "%7E", "*!'() +?#\\", "\0\n", "é💥", "\ud83d", "\ufffd"]
     texts += ["x" * 200, "x" * 201, "é" * 3000]
@@ -167,6 +168,7 @@ async def test_each_change_happens_once_after_a_lost_response(proxy: Proxy, conn
     assert await collect(client.list(name)) == []
 
 
+@pytest.mark.tier("release")
 async def test_a_large_item_survives_a_killed_leader(fragile_cluster: Cluster, connect: Connect, name: str) -> None:
     client, items = connect(), [item("x" * (11 << 20)), item("last")]
     session, leader = OpenAISession(client, "s", prefix=f"{name}/"), fragile_cluster.leader()
@@ -233,6 +235,7 @@ async def test_a_compaction_of_the_sdk_is_one_append(proxy: Proxy, connect: Conn
     assert [request.method for request in proxy.requests if request.method != "GET"] == ["POST"]
 
 
+@pytest.mark.tier("release")
 async def test_the_sample_of_the_format(client: Mainstem, name: str) -> None:
     lines = re.findall(r"^\d  (.*)", (ROOT / "docs/design/session-format.md").read_text(), re.MULTILINE)
     await client.append_all(f"{name}/s", map(json.loads, lines), create=True)
@@ -256,6 +259,7 @@ async def test_bad_input_names_its_cause(client: Mainstem, name: str) -> None:
         await OpenAISession(client, "s", prefix=f"{name}/").add_items([item("a")])
 
 
+@pytest.mark.tier("release")
 async def test_the_guide_resumes_a_claude_session_on_an_empty_disk(connect: Connect, tmp_path: Path) -> None:
     async def ask(*arguments: str) -> Any:
         home = str(tmp_path / uuid.uuid4().hex)
@@ -270,6 +274,7 @@ async def test_the_guide_resumes_a_claude_session_on_an_empty_disk(connect: Conn
     assert (await ask(user, "three", session_id)).result == "one two three"
 
 
+@pytest.mark.tier("release")
 async def test_the_guide_continues_an_openai_session(proxy: Proxy, connect: Connect) -> None:
     async def count_messages(request: web.BaseRequest) -> web.StreamResponse:
         message = {"role": "assistant", "content": str(len((await request.json())["messages"]))}

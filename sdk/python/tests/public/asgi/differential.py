@@ -8,7 +8,7 @@ A test describes its framework as a `Subject`, and calls `Stage.compare` with a 
 
 The script runs with the framework alone, and with `Runs`. Then it runs again for each point, once with a hand-over and
 once with a crash. A point is a place in a response of the provider, a running tool, or a value of the adapter.
-`SOAK_SEEDS=N` selects N seeds and all points. `POINT="crash at value 7"` repeats one failure, and
+The soak tier has two seeds and all points. `POINT="crash at value 7"` repeats one failure, and
 `POINT="crash at tool *"` selects all faults that match.
 `Stage.check` also takes the fault "expiry", which is a hand-over whose grace ends at the point.
 """
@@ -38,7 +38,7 @@ from mainstem import Chats, Mainstem, ModelRun, Runs
 from cluster import Cluster
 from support import Proxy, broken_response, send_to_node
 
-SOAK_SEEDS = int(os.environ.get("SOAK_SEEDS", "0"))
+IS_SOAK = os.environ.get("TIER") == "soak"
 UNKNOWN = "It is unknown whether the call took effect."
 _INTERRUPTED = f"The server stopped while this tool was running. {UNKNOWN}"
 DENIED = "The user has denied this call."
@@ -50,7 +50,7 @@ _FAULT_SECONDS = 200
 
 
 def seeds(*usual: int) -> list[int]:
-    return [*range(SOAK_SEEDS)] if SOAK_SEEDS else [*usual]
+    return [0, 1] if IS_SOAK else [*usual]
 
 
 def is_approved(key: str) -> bool:
@@ -133,7 +133,7 @@ class Stage:
         want, calm = await self.alone(subject, script), await self.play(subject, script)
         _check("no fault", calm, want, ())
         every = [f"{kind} at {point}" for point in dict.fromkeys(calm.points) for kind in ("hand-over", "crash")]
-        chosen = every if SOAK_SEEDS else random.Random(repr(script)).sample(sorted(every), min(faults, len(every)))
+        chosen = every if IS_SOAK else random.Random(repr(script)).sample(sorted(every), min(faults, len(every)))
         if pattern := os.environ.get("POINT"):
             chosen = [one for one in every if fnmatchcase(one, pattern)]
         failures = []

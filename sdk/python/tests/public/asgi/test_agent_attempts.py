@@ -19,6 +19,8 @@ from mainstem import Runs
 
 from support import broken_response
 
+pytestmark = pytest.mark.tier("release")
+
 __all__ = ["open_page"]
 
 UNKNOWN = "result: The server stopped while this tool was running. It is unknown whether the call took effect."

@@ -19,6 +19,8 @@ from mainstem import Chats, Mainstem
 import times
 from cluster import ROOT
 
+pytestmark = pytest.mark.tier("release")
+
 GUIDE = (ROOT / "docs" / "guides" / "frameworks.md").read_text()
 COMMON, PYDANTIC_AI, AG_UI, LANGGRAPH, OPENAI_AGENTS, PARTS, RUNS = re.findall(
     r"^```python\n(.*?)^```", GUIDE, re.M | re.S

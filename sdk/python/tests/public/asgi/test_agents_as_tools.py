@@ -16,6 +16,8 @@ from mainstem import Chats, Mainstem
 
 from cluster import Cluster
 
+pytestmark = pytest.mark.tier("release")
+
 DIRECTORY = Path(__file__).with_name("released") / "agents-as-tools"
 # The calls of each step. "ask" and "check" are other agents, and "again" is the agent itself.
 SCRIPTS = {

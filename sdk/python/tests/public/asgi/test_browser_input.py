@@ -1,6 +1,6 @@
 """What a browser may send, and what a model gets of it: the cases of sdk/user-messages.json, and random messages.
 
-No test fetches a URL. SOAK_SEEDS is the number of seeds.
+No test fetches a URL.
 """
 
 import asyncio
@@ -26,7 +26,7 @@ from mainstem import Chats, InvalidRequestError, Mainstem, ModelRun, blocking, p
 from cluster import ROOT, Cluster
 
 # ruff: noqa: F811
-pytestmark = pytest.mark.usefixtures("errors", "django_settings")
+pytestmark = [pytest.mark.tier("release"), pytest.mark.usefixtures("errors", "django_settings")]
 
 Json = dict[str, Any]
 
@@ -173,6 +173,7 @@ async def check_next_turn(route: Python | Handler, prefix: str, case: Json) -> l
     return result["messages"]
 
 
+@pytest.mark.tier("ci")
 @pytest.mark.parametrize("framework", ["javascript", "fastapi", "django-wsgi", "flask"])
 async def test_route_follows_the_cases(
     client: Mainstem, cluster: Cluster, js: JavaScript, name: str, framework: str
@@ -208,6 +209,7 @@ async def test_messages_of_the_server_reach_a_model_unchanged(
     assert inlined == await js("inline", f"{name}/", {"commonFiles": False}, stored) == stored
 
 
+@pytest.mark.tier("ci")
 async def test_one_message_gets_the_checks_for_a_browser(client: Mainstem, name: str) -> None:
     content = [{"type": "file", "file": {"file_id": "file-own"}}, {"type": "image", "file_id": "file-own"}]
     chats = Chats(client)
@@ -281,6 +283,7 @@ def test_converter_takes_the_type_of_an_image_from_its_bytes() -> None:
     assert "jpeg" not in text
 
 
+@pytest.mark.tier("ci")
 async def test_results_of_a_browser_name_no_file_and_those_of_the_server_stay(
     routes: list[Python | Handler], js: JavaScript, name: str
 ) -> None:
@@ -301,6 +304,7 @@ async def test_results_of_a_browser_name_no_file_and_those_of_the_server_stay(
             assert [part["output"] for part in got] == [own, expected], title
 
 
+@pytest.mark.tier("ci")
 async def test_steering_message_names_no_file(client: Mainstem, name: str) -> None:
     chats, taken, file = Chats(client, lease_seconds=3600), [], file_of("image/png", b"\x89PNG\r\n\x1a\n")
 
@@ -341,6 +345,7 @@ async def test_both_refuse_a_number_that_one_cannot_read(
         await Chats(client).add_messages(name, json.loads(body)["messages"])
 
 
+@pytest.mark.tier("ci")
 async def test_file_urls_takes_only_prefixes_that_end_their_host(client: Mainstem) -> None:
     for urls in False, "https://", [""], ["https://files.invalid"]:
         with pytest.raises(InvalidRequestError, match="file_urls is"):
@@ -370,7 +375,7 @@ def random_case(dice: random.Random) -> Json:
     return {"parts": chosen, "metadata": dice.choice(values), **dice.choice([{}, {}, {"fileUrls": []}])}
 
 
-@pytest.mark.parametrize("seed", range(int(os.environ.get("SOAK_SEEDS", 1))))
+@pytest.mark.parametrize("seed", range(100 if os.environ.get("TIER") == "soak" else 1))
 async def test_packages_agree_on_random_messages_and_the_next_turn_succeeds(
     routes: list[Python | Handler], name: str, seed: int
 ) -> None:
@@ -391,6 +396,7 @@ async def test_packages_agree_on_random_messages_and_the_next_turn_succeeds(
     assert statuses == {200, 400}
 
 
+@pytest.mark.tier("ci")
 @pytest.mark.parametrize("is_upload", [False, True])
 @pytest.mark.parametrize("title", SHARED["attachments"])
 async def test_attachment_follows_the_cases(client: Mainstem, title: str, is_upload: bool) -> None:

@@ -19,7 +19,10 @@ from cluster import Cluster, free_address
 from support import variables_with
 
 __all__ = ["site"]
-pytestmark = pytest.mark.skipif(not shutil.which("redis-server"), reason="needs redis-server; run make test-tools")
+pytestmark = [
+    pytest.mark.tier("release"),
+    pytest.mark.skipif(not shutil.which("redis-server"), reason="needs redis-server; run make test-tools"),
+]
 
 
 class Worker:

@@ -10,6 +10,8 @@ from test_agent_attempts import Deploy, deploy, slow_payment, then
 from test_agents import INTERRUPTED, PAY, RAINS, SEARCH, Open, Page, fail_once, open_page
 from workers import eventually
 
+pytestmark = pytest.mark.tier("release")
+
 __all__ = ["deploy", "open_page"]
 
 AGENTS = ["pydantic-ai", "langgraph", "openai-agents"]

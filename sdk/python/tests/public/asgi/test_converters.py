@@ -181,6 +181,7 @@ async def test_loop_around_a_plain_client_gets_the_same_prompts(stage: Stage, fa
         await stage.check(subject, script, fault)
 
 
+@pytest.mark.tier("release")
 async def test_loop_of_the_manual_keeps_all_calls_of_a_response(stage: Stage) -> None:
     [sample] = [one for one in blocks_of("docs/python-chats.md") if "run_tool(" in one]
     subject, script = PlainLoop(stage), [[Step(reasons=True, calls=("search", "search")), Step(says="Done.")]]

@@ -23,7 +23,7 @@ from manual import blocks_of
 
 __all__ = ["site"]
 
-pytestmark = pytest.mark.usefixtures("errors")
+pytestmark = [pytest.mark.tier("release"), pytest.mark.usefixtures("errors")]
 
 GO_ON = "Your answer was cut at the limit of tokens. Continue exactly where it ends, and repeat nothing."
 # What each API has in place of its usual end.
@@ -175,6 +175,7 @@ async def test_own_loop_states_its_reason_and_a_later_attempt_gets_the_request_t
     assert prompts == [["q", "one", GO_ON]] * 2
 
 
+@pytest.mark.tier("ci")
 async def test_failure_has_only_a_text_that_the_model_has_yielded(site: Site, errors: list[Any]) -> None:
     await site.ask(site.server(saying({"type": "error", "errorText": "Too long."}), format="ai-sdk"), "q1")
     await site.settled()

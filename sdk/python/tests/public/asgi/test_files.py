@@ -280,6 +280,7 @@ async def test_tab_can_send_back_the_urls_of_its_page(client: Mainstem) -> None:
     assert (await app.ask([with_files("q1", file)], id="other")).status == 400
 
 
+@pytest.mark.tier("release")
 async def test_guide_for_attachments(client: Mainstem, name: str) -> None:
     [code], names = blocks_of("docs/guides/attachments.md"), {"chats": Chats(client), "name": name, "message_id": "m"}
     await eval(compile(code, "attachments.md", "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT), names)

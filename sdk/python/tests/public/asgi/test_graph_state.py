@@ -18,6 +18,8 @@ from mainstem import Chats, Mainstem, create_token, parts
 
 from support import send_to_node
 
+pytestmark = pytest.mark.tier("release")
+
 __all__ = ["stage"]
 
 
@@ -101,7 +103,7 @@ class Notebook:
         return stream
 
 
-@pytest.mark.parametrize("has_saver", [True, False])
+@pytest.mark.parametrize("has_saver", [pytest.param(True, marks=pytest.mark.tier("ci")), False])
 async def test_each_branch_has_its_own_state(client: Mainstem, has_saver: bool) -> None:
     book = Notebook(client, has_saver=has_saver)
     book.more = lambda state: {"files": {state["messages"][-1].text: "text"}}
@@ -208,6 +210,7 @@ async def test_table_with_an_empty_cell_is_kept(client: Mainstem) -> None:
     assert repr(book.states[-1].get("other")) == repr(table)
 
 
+@pytest.mark.tier("ci")
 async def test_only_streams_of_backends_have_the_state_and_hidden_messages(client: Mainstem) -> None:
     book = Notebook(client)
     book.more = lambda state: {} if state["notes"] else {"other": "bank-key", "messages": [("system", "document")]}
@@ -237,6 +240,7 @@ async def test_field_with_nan_is_kept(client: Mainstem) -> None:
     assert str(book.states[-1].get("other")) == "{'rows': 2, 'mean': nan}"
 
 
+@pytest.mark.tier("ci")
 async def test_server_with_the_token_of_a_user_stores_no_readable_thread(
     cluster: Any, end_of_runs: Any, caplog: pytest.LogCaptureFixture
 ) -> None:

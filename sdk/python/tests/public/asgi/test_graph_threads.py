@@ -14,6 +14,8 @@ from workers import eventually
 
 from mainstem import NotFoundError, parts
 
+pytestmark = pytest.mark.tier("release")
+
 __all__ = ["deploy", "open_page"]
 
 AGENT = """

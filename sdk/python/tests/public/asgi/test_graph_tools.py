@@ -12,6 +12,8 @@ from jobs import reserve, write
 
 from mainstem import Chats, Mainstem, parts
 
+pytestmark = pytest.mark.tier("release")
+
 
 class Shop:
     """The LLM makes all calls in one response. Each run gets a new checkpointer, as on another worker."""

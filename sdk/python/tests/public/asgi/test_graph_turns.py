@@ -11,6 +11,8 @@ from test_same_prompts_langgraph import Graph
 
 from mainstem import Chats, Runs
 
+pytestmark = pytest.mark.tier("release")
+
 __all__ = ["stage"]
 
 DONE = [Step(says="Done.")]

@@ -22,6 +22,8 @@ from mainstem import Chats, Mainstem, blocking, parts, path
 from cluster import ROOT, Cluster
 from manual import blocks_of
 
+pytestmark = pytest.mark.tier("release")
+
 GUIDE, JOBS = "docs/guides/fastapi.md", "docs/guides/jobs.md"
 
 

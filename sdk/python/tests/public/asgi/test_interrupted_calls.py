@@ -10,6 +10,8 @@ from test_same_prompts_openai_agents import Agents
 
 from mainstem.frameworks import openai_agents, pydantic_ai
 
+pytestmark = pytest.mark.tier("release")
+
 __all__ = ["stage"]
 
 SCRIPT = [[Step(calls=("search", "search", "search")), Step(says="Done.")], [Step(says="Done.")]]

@@ -24,6 +24,8 @@ from mainstem import Chats, Mainstem, MainstemError, ModelRun, Runs, parts, path
 from cluster import ROOT, Cluster
 from support import Connect, Proxy, collect, until
 
+pytestmark = pytest.mark.tier("release")
+
 JavaScript = Callable[..., Awaitable[Any]]
 Start = Callable[..., str]
 

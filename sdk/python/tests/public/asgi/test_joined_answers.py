@@ -14,6 +14,8 @@ from providers import Provider, Step, question
 from test_endings import CUTS, go_on
 from test_runs import Site, approving, site
 
+pytestmark = pytest.mark.tier("release")
+
 __all__ = ["site"]
 
 

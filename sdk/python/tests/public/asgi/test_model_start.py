@@ -25,7 +25,7 @@ from support import variables_with
 
 __all__ = ["stage"]
 
-pytestmark = pytest.mark.usefixtures("errors")
+pytestmark = [pytest.mark.tier("release"), pytest.mark.usefixtures("errors")]
 
 
 async def unused(_: object) -> AsyncIterator[str]:

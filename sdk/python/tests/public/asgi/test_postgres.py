@@ -11,6 +11,8 @@ import postgres
 from cluster import Cluster
 from support import variables_with
 
+pytestmark = pytest.mark.tier("release")
+
 
 @pytest.mark.parametrize("file", ["django_postgres.py", "django_neighbours.py"])
 def test_answers_share_connections_and_survive_faults(cluster: Cluster, name: str, file: str) -> None:

@@ -6,6 +6,8 @@ import aiohttp
 import pytest
 from providers import APIS, Json, Provider, Step, question
 
+pytestmark = pytest.mark.tier("release")
+
 SCRIPT = [[Step(reasons=True, searches_web=True, says="Wait.", calls=("search", "pay")), Step(says="Done.")]]
 USER, SAID = {"role": "user", "content": question(0)}, {"role": "assistant", "content": "Wait."}
 FUNCTION = {"name": "search", "arguments": "{}"}

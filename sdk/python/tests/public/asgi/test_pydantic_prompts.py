@@ -34,6 +34,8 @@ from pydantic_ai.providers.openai import OpenAIProvider
 from mainstem import Chats
 from mainstem.frameworks import pydantic_ai
 
+pytestmark = pytest.mark.tier("release")
+
 __all__ = ["stage"]
 
 

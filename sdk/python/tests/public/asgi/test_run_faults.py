@@ -31,7 +31,7 @@ from support import collect, send_to_node
 
 __all__ = ["site"]
 
-pytestmark = pytest.mark.usefixtures("errors")
+pytestmark = [pytest.mark.tier("release"), pytest.mark.usefixtures("errors")]
 
 
 def overloaded(retry_after: int = 0) -> Exception:
@@ -64,6 +64,7 @@ def renewals(site: Site) -> list[str]:
     return [one.path.split("/")[-3] for one in posts if "Stream-Lease" in one.headers and not one.content_length]
 
 
+@pytest.mark.tier("ci")
 async def test_pause_holds_no_process_and_counts_for_no_limit(site: Site) -> None:
     model = failing(site, ">", overloaded(1000), overloaded())
     asked = await site.ask(old := site.server(model, model_retry_seconds=NEVER, max_attempts=1))
@@ -311,6 +312,7 @@ async def test_store_that_is_away_before_each_request_fails_no_run(site: Site) -
     assert (asked.is_complete, seen, (await site.settled())[1], site.starts) == (True, ["data:", "q0", []], [], [])
 
 
+@pytest.mark.tier("ci")
 async def test_longer_outage_leaves_the_run_to_the_next_attempt(site: Site) -> None:
     async def refuse_files(request: web.BaseRequest) -> web.StreamResponse:
         is_file = request.method == "GET" and "/files/" in request.path

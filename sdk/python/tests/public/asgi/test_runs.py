@@ -548,6 +548,7 @@ async def test_approval_is_used_once(site: Site, has_result: bool) -> None:
     assert (await site.settled(), model.count) == ((["q", f"{DONE if has_result else 'output-error'} paid"], []), 1)
 
 
+@pytest.mark.tier("release")
 async def test_loop_of_the_manual_repeats_a_call_only_with_its_approval(site: Site) -> None:
     paid, reached = [], asyncio.Event()
 

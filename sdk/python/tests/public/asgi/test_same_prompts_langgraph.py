@@ -5,10 +5,12 @@ from contextlib import aclosing
 from typing import Any
 
 import pytest
-from differential import DENIED, PNG, SOAK_SEEDS, UNKNOWN, Stage, Subject, is_approved, seeds, stage
+from differential import DENIED, IS_SOAK, PNG, UNKNOWN, Stage, Subject, is_approved, seeds, stage
 from providers import FEATURES, FORBIDDEN, Json, Step, seeded_script
 
 from mainstem import ModelRun, parts
+
+pytestmark = pytest.mark.tier("release")
 
 __all__ = ["stage"]
 
@@ -163,7 +165,7 @@ async def test_workflow(stage: Stage, seed: int) -> None:
 
 async def check(stage: Stage, subject: Subject, script: Any, *faults: str) -> None:
     """Checks these faults, or all of them in a soak."""
-    if SOAK_SEEDS:
+    if IS_SOAK:
         await stage.compare(subject, script)
     for fault in faults:
         await stage.check(subject, script, fault)

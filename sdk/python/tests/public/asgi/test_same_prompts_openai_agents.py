@@ -17,6 +17,8 @@ from mainstem import Chats, ModelRun
 
 import times
 
+pytestmark = pytest.mark.tier("release")
+
 __all__ = ["stage"]
 
 

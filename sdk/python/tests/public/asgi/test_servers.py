@@ -23,6 +23,8 @@ from mainstem import Mainstem, NotFoundError, WriterFailedError
 from cluster import Cluster, free_address
 from support import variables_with
 
+pytestmark = pytest.mark.tier("release")
+
 SERVERS = {
     "uvicorn": "--host {host} --port {port} --timeout-graceful-shutdown 1 --no-access-log",
     "hypercorn": "--bind {host}:{port} --graceful-timeout 1 --workers 0",

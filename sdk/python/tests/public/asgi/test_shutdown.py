@@ -19,6 +19,8 @@ from mainstem import Chats, Mainstem, ModelRun, Runs
 from cluster import Cluster, free_address
 from support import variables_with
 
+pytestmark = pytest.mark.tier("release")
+
 UVICORN = "uvicorn --port {port} --log-level warning --factory"
 COMMANDS = {
     # With --reload, sse-starlette finds the server only through its signal handler.
@@ -111,7 +113,10 @@ async def test_server_ends(cluster: Cluster, name: str, tmp_path: Path, kind: st
             ticks.close()
 
 
-@pytest.mark.parametrize("kind", COMMANDS_WITH_RUNS)
+@pytest.mark.parametrize(
+    "kind",
+    [pytest.param(kind, marks=pytest.mark.tier("ci")) if kind == "async" else kind for kind in COMMANDS_WITH_RUNS],
+)
 async def test_server_hands_over(cluster: Cluster, client: Mainstem, name: str, tmp_path: Path, kind: str) -> None:
     async with server(COMMANDS_WITH_RUNS[kind], cluster, name, tmp_path) as (process, session):
         asked = await session.post("/")

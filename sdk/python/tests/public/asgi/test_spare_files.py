@@ -18,6 +18,8 @@ from mainstem.frameworks import pydantic_ai
 
 from cluster import PROGRAM, ROOT, free_address
 
+pytestmark = pytest.mark.tier("release")
+
 ADA = path("users/{}/", "ada/é 100%")
 # With Base64, three screenshots fit into a quota, and four do not.
 SCREENSHOT_BYTES = 210_000

@@ -16,11 +16,20 @@ from mainstem import Chats, ModelRun
 
 import times
 
+pytestmark = pytest.mark.tier("release")
+
 __all__ = ["stage"]
 
 
-@pytest.mark.parametrize("is_async", [True, False])
-@pytest.mark.parametrize("framework", ["pydantic-ai", "openai-agents"])
+@pytest.mark.parametrize(
+    ("framework", "is_async"),
+    [
+        pytest.param("pydantic-ai", True, marks=pytest.mark.tier("ci")),
+        ("pydantic-ai", False),
+        ("openai-agents", True),
+        ("openai-agents", False),
+    ],
+)
 async def test_message_during_a_payment(stage: Stage, name: str, framework: str, is_async: bool) -> None:
     from agents import function_tool
     from pydantic_ai import Agent, Tool

@@ -9,6 +9,8 @@ from test_javascript import JavaScript, client, js, node  # noqa: F401
 
 from mainstem.frameworks import anthropic, openai
 
+pytestmark = pytest.mark.tier("release")
+
 # ruff: noqa: F811
 TABLE = "city;amount\r\nKöln;12,50 €\r\n„Šibenik“;3\r\n"
 OMITTED = "[A file of the type application/vnd.ms-excel is omitted, because the model cannot read it.]"
