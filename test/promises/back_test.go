@@ -33,7 +33,7 @@ func (r *release) holding(t *testing.T) []string {
 
 // checkRollback tries today's program on three nodes under load, rolls back to the release, and then upgrades for good.
 func (r *release) checkRollback(t *testing.T) {
-	more := []string{"--drain-spread=3s", "--join-token-file", harness.JoinTokenIn(t, harness.Dir(t))} // The versions can differ in TLS.
+	more := []string{"--drain-spread=3s", "--join-token-file", harness.JoinTokenIn(t, harness.Dir(t))}
 	c := harness.NewCluster(t, 3, slices.Concat(r.serveArgs(t, harness.Dir(t)), patientRaft, more)...)
 	for _, n := range c.Nodes {
 		n.Wrap = r.holding(t)

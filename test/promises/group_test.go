@@ -22,11 +22,12 @@ type batch struct {
 }
 
 type ack struct {
-	Stream    string `json:"stream"`
-	Lease     int    `json:"lease"`
-	NextIndex int    `json:"next_index"`
-	Keep      bool   `json:"keep,omitempty"`
-	Error     string `json:"error,omitempty"`
+	Stream     string `json:"stream"`
+	Lease      int    `json:"lease"`
+	NextIndex  int    `json:"next_index"`
+	Keep       bool   `json:"keep,omitempty"`
+	Error      string `json:"error,omitempty"`
+	RetryAfter int64  `json:"retry_after_ms,omitempty"`
 }
 
 const handlerError = "the mailbox is full"

@@ -67,6 +67,8 @@ var dataKinds = []struct {
 	{"f94f4d4c", storeMessageIDs},
 	{"a487b57d", storePaused},
 	{"a487b57d", storeWriteOnce},
+	{"cd8817d4", storeTimers},
+	{"cd8817d4", storeWillMark},
 }
 
 // sharedSequels need no value from the run of the release, so they also continue the data of a fixture.
@@ -85,6 +87,7 @@ var sharedSequels = []struct {
 	{"f94f4d4c", resumeMessageIDs},
 	{"a487b57d", resumePaused},
 	{"a487b57d", resumeWriteOnce},
+	{"cd8817d4", resumeTimers},
 }
 
 // dataset is data of all kinds below one prefix.

@@ -27,7 +27,12 @@ func storePaused(d *dataset) {
 		}
 		return nil
 	})
-	d.awaitFact(status, ".stuck[0].crashes", "1")
+	harness.Eventually(d.t, settleTimeout, "the expiry of the lease", func() error {
+		if got := status.ask(d.t, d.client); got[".workers[0].streams"] == "1" {
+			return fmt.Errorf("got %v", got)
+		}
+		return nil
+	})
 	d.operate(path+"/lease", `{"lease_ttl_ms":600000}`)
 	d.operate(path+"/pause", "")
 

@@ -19,7 +19,7 @@ import (
 //	data_test.go      what any release has stored opens, and a cluster of the previous one upgrades under load
 //	back_test.go      the previous release opens what today's program has stored with a held level
 //	queue_test.go     a large subscription keeps its pending streams through all of this
-//	kinds_test.go     the kinds of data that a release stores; with backlog_test.go, group_test.go and policy_test.go
+//	kinds_test.go     the kinds of data that a release stores; with backlog_test.go, group_test.go, policy_test.go and timers_test.go
 //
 // The other tests build no release:
 //

@@ -21,7 +21,7 @@ const (
 // newerVersion are changes that make a newer version of the program: it has another data format and
 // a command with a higher feature level.
 var newerVersion = []harness.Edit{
-	{File: "stream/level.go", Before: "\tFeatureLevel = 14\n", After: "\tFeatureLevel = 15\n"},
+	{File: "stream/level.go", Before: "\tFeatureLevel = 15\n", After: "\tFeatureLevel = 16\n"},
 	{
 		File:   "stream/level.go",
 		Before: "func flagsFeatureLevel(flags byte) byte {\n",

@@ -119,7 +119,7 @@ const outcomeOf = (call) =>
   const worker = startWorker("news", undefined, { from: "now" })
   await until(() => order("news/ada", "new").then(() => worker.sent.length))
   check("a new consumer can omit stored messages", worker.orders()[0], "new")
-  command("subscription", "delete", "news")
+  command("subscription", "delete", "news", "--force")
   check("a deleted subscription ends its consumer", await outcomeOf(worker.ended), "throws")
 }
 
