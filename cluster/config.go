@@ -120,8 +120,6 @@ type Config struct {
 
 	// RefusePeers is the reason why this node refuses all other nodes, or nil. A node with other members then does not start.
 	RefusePeers error
-	// RequireTLS is called when all members are known to use TLS, and may be called again. It must not block.
-	RequireTLS func()
 	// Stop is called if this node must not run beside a member, and may be called again. It must not block. The caller
 	// closes the node, and shows the error.
 	Stop func(error)
@@ -163,9 +161,6 @@ func (c Config) withDefaults() Config {
 	c.ReadyLagMax = cmp.Or(c.ReadyLagMax, 1024)
 	if c.AdminToken == nil {
 		c.AdminToken = noAdminToken{}
-	}
-	if c.RequireTLS == nil {
-		c.RequireTLS = func() {}
 	}
 	if c.Stop == nil {
 		c.Stop = func(error) {}

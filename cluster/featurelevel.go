@@ -58,8 +58,7 @@ type featureLevels struct {
 	stable  consensus.StableStore // stores agreed
 	started time.Time             // of this node
 
-	stop       func(error) // Config.Stop
-	requireTLS func()      // Config.RequireTLS
+	stop func(error) // Config.Stop
 
 	updating  sync.Mutex           // held during update, so that the newest result remains; guards newcomers
 	newcomers map[string]*newcomer // by node ID
@@ -204,9 +203,6 @@ func (f *featureLevels) agreedLevel() byte { return byte(f.agreed.Load()) }
 
 // observeAgreed is called with a level that all members supported at one time.
 func (f *featureLevels) observeAgreed(level byte) {
-	if level >= stream.PeerTLSFeatureLevel {
-		f.requireTLS()
-	}
 	for {
 		before := f.agreed.Load()
 		if uint32(level) <= before || f.agreed.CompareAndSwap(before, uint32(level)) {
@@ -227,7 +223,7 @@ func (f *featureLevels) behind(needs byte) (ids []string) {
 }
 
 // loadAgreed reads the agreed level of the last run. Without it, a cluster that restarts without one
-// of its members would reject commands that it has accepted before, and would accept plain connections again.
+// of its members would reject commands that it has accepted before.
 func (f *featureLevels) loadAgreed() {
 	f.observeAgreed(f.local.UsedLevel())
 	f.stored = stream.OldestFeatureLevel

@@ -140,7 +140,7 @@ func TestAHeldLevelIsAReminderAndNoProblem(t *testing.T) {
 		h := startHolding(t, 3, "n1", "n2")
 		time.Sleep(5 * time.Second)
 		for _, id := range h.IDs() {
-			const want = "cluster.max_feature_level holds feature level 13 on n1, n2, but not on n3"
+			const want = "cluster.max_feature_level holds feature level 14 on n1, n2, but not on n3"
 			st := h.Node(id).Status(t.Context())
 			if len(st.Conditions) != 1 || st.Conditions[0].Message != want || st.Summary.Level != cluster.SeverityOK {
 				t.Errorf("%s: got %+v and %+v, want only the reminder %q", id, st.Summary, st.Conditions, want)
@@ -161,7 +161,7 @@ func TestTheStatusSaysWhyAnUpgradeIsNotFinal(t *testing.T) {
 			}
 		}
 		h.wantLevel(heldLevel)
-		want("cluster.max_feature_level holds feature level 13 on n3, but not on n1, n2", h.IDs()...)
+		want("cluster.max_feature_level holds feature level 14 on n3, but not on n1, n2", h.IDs()...)
 		restartWithoutN3 := func() {
 			for _, id := range h.IDs() {
 				h.Stop(id)
@@ -211,7 +211,7 @@ func TestALimitCannotLowerTheLevel(t *testing.T) {
 			h.restart("n2", false)
 			h.restart("n4", false)
 		})
-		if want := "on n2, the upgrade is already final: cluster.max_feature_level is 13, but the cluster already uses level"; !strings.HasPrefix(got.Message, want) {
+		if want := "on n2, the upgrade is already final: cluster.max_feature_level is 14, but the cluster already uses level"; !strings.HasPrefix(got.Message, want) {
 			t.Errorf("got %q, want %q", got.Message, want)
 		}
 	})

@@ -104,7 +104,7 @@ func (n *Node) open(stores Stores, network peer.Network, hasState bool) (err err
 	n.space = &diskSpace{nodeID: cfg.NodeID, local: cfg.Local, log: cfg.Log, group: n.group, reports: n.reports,
 		exchange: exchange}
 	n.levels = &featureLevels{nodeID: cfg.NodeID, version: cfg.Version, own: *cfg.Level, limit: byte(cfg.MaxLevel),
-		log: cfg.Log, group: n.group, reports: n.reports, stop: cfg.Stop, requireTLS: cfg.RequireTLS,
+		log: cfg.Log, group: n.group, reports: n.reports, stop: cfg.Stop,
 		local: cfg.Local, stable: stores.Stable, started: time.Now(), newcomers: map[string]*newcomer{}}
 	n.levels.loadAgreed()
 	n.catchUp = &catchUp{cfg: cfg, machine: n.machine, group: n.group, reports: n.reports, exchange: exchange}

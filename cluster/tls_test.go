@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,7 +14,6 @@ import (
 	"mainstem/cluster/clustertest"
 	"mainstem/cluster/peer"
 	"mainstem/cluster/peer/peertls"
-	"mainstem/stream"
 	"mainstem/test/harness"
 	"mainstem/test/tiers"
 )
@@ -39,8 +37,15 @@ func (s *secured) options() clustertest.Options {
 	o := options()
 	dir := s.t.TempDir()
 	o.Network = func(id string, n peer.Network) peer.Network {
-		if s.modes[id] == "" || s.modes[id] == peertls.Off {
+		switch s.modes[id] {
+		case "": // a node without a join token
 			return n
+		case peertls.Off:
+			g, err := peertls.Open(peertls.Config{Mode: peertls.Off, Log: slog.New(slog.DiscardHandler)})
+			if err != nil {
+				s.t.Fatal(err)
+			}
+			return g.Wrap(n)
 		}
 		files := harness.CredentialsIn(s.t, filepath.Join(dir, id))
 		name := id
@@ -68,9 +73,10 @@ func (s *secured) all(mode peertls.Mode) {
 	}
 }
 
-func TestARollingRestartEnablesAndDisablesTLS(t *testing.T) {
+func TestARollingRestartAddsAndRemovesCertificates(t *testing.T) {
 	tiers.Require(t, tiers.CI)
 	s := newSecured(t)
+	s.all(peertls.Off)
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.Of(t, 3, s.options())
 		written := 0
@@ -95,10 +101,9 @@ func TestARollingRestartEnablesAndDisablesTLS(t *testing.T) {
 		}
 		c.Close()
 	})
-	// A node may stop during a TLS handshake. The following plain connection may reach the node
-	// after its restart, when it accepts only TLS. This warning is expected.
+	// In mode permissive, a node warns of those that have no certificate yet.
 	for line := range strings.Lines(s.log.String()) {
-		if !strings.Contains(line, "the connection is plain") {
+		if !strings.Contains(line, "with cluster.tls.mode = required it would be refused") {
 			t.Errorf("unexpected warning: %s", line)
 		}
 	}
@@ -133,7 +138,7 @@ func TestANodeWithoutAValidCertificateDoesNotJoin(t *testing.T) {
 	}{
 		"another node's certificate": {peertls.Required, "n3",
 			"the certificate of n3 is for none of the names of this node: n4"},
-		"plain": {peertls.Off, "", "the connection is plain"},
+		"plain": {"", "", "the connection is plain"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSecured(t)
@@ -203,37 +208,6 @@ func TestWhoIsNeedsTheJoinToken(t *testing.T) {
 			}
 		}
 		c.Close()
-	})
-}
-
-func TestTLSIsRequiredFromItsLevelOnAndAfterARestart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var isRequired atomic.Bool // on n1
-		held, o := stream.PeerTLSFeatureLevel-1, options()
-		o.Config = func(id string, cfg *cluster.Config) {
-			if id == "n1" {
-				cfg.RequireTLS = func() { isRequired.Store(true) }
-			} else {
-				cfg.Level = new(byte(held))
-			}
-		}
-		c := clustertest.Of(t, 2, o)
-		time.Sleep(3 * time.Second)
-		if isRequired.Load() {
-			t.Fatal("TLS is required beside an older member")
-		}
-		c.Stop("n2")
-		held++
-		c.Start("n2", 2)
-		if !c.Eventually(isRequired.Load) {
-			t.Fatal("TLS is not required after the upgrade")
-		}
-		time.Sleep(2 * time.Second)
-		c.Close()
-		isRequired.Store(false)
-		if c.Start("n1", 2); !isRequired.Load() {
-			t.Fatal("TLS is not required after a restart")
-		}
 	})
 }
 

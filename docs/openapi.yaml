@@ -2951,10 +2951,6 @@ components:
         generation: {type: integer, format: int64}
         acks: {type: array, items: {$ref: '#/components/schemas/Ack'}}
         done: {type: boolean, description: 'Ends the wake. Otherwise, the request extends the lease.'}
-        after:
-          type: string
-          description: Asks for pending streams, and makes the server ignore invalid cursors. Empty at first, and then the last `next`.
-        limit: {type: integer, minimum: 0, maximum: 1000, description: The most streams that `after` returns.}
     Ack:
       type: object
       required: [offset]
@@ -2969,9 +2965,6 @@ components:
       properties:
         ok: {type: boolean}
         next_wake: {type: boolean}
-        streams: {type: array, items: {$ref: '#/components/schemas/WakeStream'}}
-        next: {type: string, description: The `after` of the next request.}
-        lease_ttl_ms: {type: integer, format: int64}
     Rewind:
       type: object
       description: Has one of `stream` with `offset`, `prefix` and `all`.

@@ -181,7 +181,7 @@ func TestTheHeadOfTheQueueFollowsALongWake(t *testing.T) {
 	w.accept(w.ackOf(w.listed(), false))
 	w.accept(w.ackOf(nil, false))
 	w.takeWork()
-	links, _, err := w.QueuedLinks(w.subscription(), 0, subs.StreamsMax)
+	links, err := w.QueuedLinks(w.subscription(), subs.StreamsMax)
 	if got := w.takeWork(); err != nil || len(links) != 1 || got.KeysRead > 20 {
 		t.Fatalf("got %d links and %v after %+v", len(links), err, got)
 	}
@@ -221,7 +221,7 @@ func TestNoStreamWaitsForEver(t *testing.T) {
 			}
 			for round := range 2 {
 				waiting := map[stream.Name]bool{}
-				all, _, _ := w.QueuedLinks(w.subscription(), 0, n)
+				all, _ := w.QueuedLinks(w.subscription(), n)
 				for _, l := range all {
 					waiting[l.Name] = true
 				}
@@ -319,10 +319,10 @@ func TestAReplacedStreamReturnsToTheEndOfTheQueue(t *testing.T) {
 	c := create("named", "x")
 	c.Lifetime = ttl(t, "1")
 	w.must(c)
-	_, after, _ := w.QueuedLinks(w.subscription(), 0, 10)
+	last := w.subscription().Queue.Last
 	w.now += 3_600_000
 	w.must(create("named", "y"))
-	if links, _, err := w.QueuedLinks(w.subscription(), after, 10); err != nil || len(links) != 1 {
+	if links, err := w.QueuedLinks(w.subscription(), 10); err != nil || len(links) != 1 || w.subscription().Queue.Last <= last {
 		t.Fatalf("got %+v, %v, want the new stream", links, err)
 	}
 }

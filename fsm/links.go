@@ -27,7 +27,7 @@ func (m *Machine) Links(number uint64, limit int) (infos []subs.LinkInfo, err er
 	case count <= limit:
 		infos, err = m.searchLinks(number, limit, false)
 	case s.Queue.IsComplete():
-		infos, _, err = m.QueuedLinks(s, 0, limit)
+		infos, err = m.QueuedLinks(s, limit)
 		slices.SortFunc(infos, func(a, b subs.LinkInfo) int { return cmp.Compare(a.Name, b.Name) })
 	case s.Pending > 0:
 		infos, err = m.searchLinks(number, limit, true)
@@ -50,27 +50,23 @@ func (m *Machine) searchLinks(number uint64, limit int, pendingOnly bool) (infos
 	return infos, cmp.Or(failed, err)
 }
 
-// QueuedLinks reads up to limit entries of the queue of a subscription after a rank. It returns their
-// pending links, and the rank after which the next call continues.
+// QueuedLinks reads the first limit entries of a subscription's queue, and returns their pending links.
 //
 // It stops at the last rank of s. The database can already have later entries, but the states of their
 // streams may not be published yet, so they would seem not to be pending.
-func (m *Machine) QueuedLinks(s *subs.Subscription, after uint64, limit int) (infos []subs.LinkInfo, next uint64, failed error) {
+func (m *Machine) QueuedLinks(s *subs.Subscription, limit int) (infos []subs.LinkInfo, failed error) {
 	if limit == 0 {
-		return nil, after, nil
+		return nil, nil
 	}
-	next = max(after, s.Queue.Last)
-	err := m.engine.Queue(s.Number, max(after, s.Queue.Head), s.Queue.Last, func(rank uint64, name stream.Name) bool {
+	err := m.engine.Queue(s.Number, s.Queue.Head, s.Queue.Last, func(_ uint64, name stream.Name) bool {
 		info, ok, err := m.Link(s.Number, name)
 		if failed = err; ok && info.Pending {
 			infos = append(infos, info)
 		}
-		if limit--; limit == 0 {
-			next = rank
-		}
+		limit--
 		return failed == nil && limit > 0
 	})
-	return infos, next, cmp.Or(failed, err)
+	return infos, cmp.Or(failed, err)
 }
 
 // EachLinked calls visit with the names of the streams of a subscription until visit returns false.

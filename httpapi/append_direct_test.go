@@ -143,9 +143,6 @@ func TestStreamCreateLeavesTheCreationToAPut(t *testing.T) {
 	authenticator, key := authenticatorWith(t, []string{"append"}, "**")
 	postText(n.serve(httpapi.Config{Authenticator: authenticator}), runPath, "x", "Stream-Create", "true", "Authorization", key).want(t, 403)
 
-	held := newNode(t)
-	held.log.level = stream.AppendLifetimeFeatureLevel - 1
-	s := serveDirectly(t, held, withRules())
-	postText(s, runPath, "x", "Stream-Create", "ttl=60").want(t, 404)
+	s := serveDirectly(t, newNode(t), withRules())
 	postText(s, base+"own/a", "x", "Stream-Create", "true", "X-Forwarded-For", "192.0.2.7").want(t, 204)
 }

@@ -8,7 +8,6 @@ import (
 
 	"mainstem/httpapi"
 	"mainstem/httpapi/forwarded"
-	"mainstem/stream"
 )
 
 func (g *testGroup) withKey(scopes, streams string) *testGroup {
@@ -44,15 +43,6 @@ func TestAClaimNeedsSubscribe(t *testing.T) {
 			g.through(httpapi.Config{Authenticator: service}, "Cookie", "session=alice").post("claim", `{"worker":"w"}`).want(g, 403)
 		})
 	}
-}
-
-func TestAMemberOfThePreviousReleaseAlsoRequiresSubscribe(t *testing.T) {
-	withGroup(t, fetchGroup, func(g *testGroup) {
-		g.n.log.level = stream.ConsumerPolicyFeatureLevel
-		do(g.s, "PUT", subscriptionsPath+"new", wakeGroup).want(g, 201)
-		sub, _ := g.n.Subscription("new")
-		g.equal(sub.RequiresSubscribe, true)
-	})
 }
 
 func TestWorkersWithoutAPatternNeedSubscribeOnEachStream(t *testing.T) {

@@ -23,8 +23,6 @@ func (n *testNode) EachWorker(number uint64, visit func(*subs.Worker) bool) erro
 
 func (n *testNode) ReuseIterators() func() { return n.database().ReuseIterators() }
 
-func (n *testNode) UsedLevel() byte { return n.database().UsedLevel() }
-
 func (n *testNode) EachLinkError(number uint64, visit func(stream.Name, string) bool) error {
 	return n.database().EachLinkError(number, visit)
 }
@@ -69,16 +67,23 @@ type testGroup struct {
 
 // withGroup runs a test with a simulated clock.
 func withGroup(t *testing.T, config string, test func(g *testGroup)) {
-	withGroupAtLevel(t, stream.FeatureLevel, config, test)
-}
-
-func withGroupAtLevel(t *testing.T, level byte, config string, test func(g *testGroup)) {
 	synctest.Test(t, func(t *testing.T) {
 		g := (&testGroup{T: t, n: newNode(t)}).through(httpapi.Config{InlineMessages: true})
-		g.n.log.level = level
 		do(g.s, "PUT", groupPath, config).want(t, 201)
 		test(g)
 	})
+}
+
+// asAtLevel returns a command as a release with the feature level has proposed it.
+func asAtLevel(c stream.Command, level byte) stream.Command {
+	if wrapped, ok := c.(stream.SubscriptionCommand); ok && level < stream.BinaryLeasesFeatureLevel {
+		decoded, _ := subs.DecodeCommand(wrapped.Encoded)
+		if fetch, ok := decoded.(subs.Fetch); ok {
+			fetch.IsBinary = false
+			return subs.Wrap(fetch)
+		}
+	}
+	return c
 }
 
 // through returns a client that uses another server of the same node.

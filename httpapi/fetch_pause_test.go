@@ -70,25 +70,6 @@ func TestAPauseHoldsBackWakes(t *testing.T) {
 	}
 }
 
-func TestAPauseStopsAWakeThatFollowsTheQueue(t *testing.T) {
-	withGroup(t, wakeGroup, func(g *testGroup) {
-		first := g.write("a", "0")
-		g.write("a", "1")
-		claim := g.post("claim", `{"worker":"old"}`).parseJSON(g.T)
-		ack := func(list ...string) *response {
-			return do(g.s, "POST", groupPath+"/ack", fmt.Sprintf(`{"wake_id":%q,"generation":1,"after":"",%s}`, claim["wake_id"], acks(list...)),
-				"Authorization", fmt.Sprint("Bearer ", claim["token"]))
-		}
-		g.post("pause", "").want(g, 204)
-		time.Sleep(10 * time.Second)
-		g.equal(ack().parseJSON(g.T)["streams"], "[]")
-		ack(cursorAt("a", first.String())).want(g, 200)
-		ack().wantRejection(g.T, 409, "FENCED")
-		g.post("resume", "").want(g, 204)
-		g.fetch("new").has("a 1-2 [1]")
-	})
-}
-
 func TestFetchAfterAChangeOfTheLeasePeriod(t *testing.T) {
 	withGroup(t, wakeGroup, func(g *testGroup) {
 		for _, body := range []string{"", "{}", `{"lease_ttl_ms":999}`, `{"lease_ttl_ms":600001}`, `{"lease_ttl_ms":"5s"}`} {

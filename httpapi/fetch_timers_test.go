@@ -78,34 +78,6 @@ func TestAWaitingMessageThatExpiresIsLostData(t *testing.T) {
 	})
 }
 
-func TestLevel13LimitsADelayToTenMinutes(t *testing.T) {
-	withGroupAtLevel(t, stream.ConsumerPolicyFeatureLevel, fetchGroup, func(g *testGroup) {
-		g.write("a", "0")
-		r := g.fetch("w", acks(g.fetch("w").has("a 0-1 [0]").waitsAt(0, time.Hour)))
-		g.equal(r.parseJSON(g.T)["max_retry_after_ms"], 600_000)
-		g.equal(g.health("waiting_streams", "failing_streams"), "[<nil> 1]")
-		g.n.log.level = stream.FeatureLevel
-		g.pass(10 * time.Minute)
-		g.fetch("w", acks(g.fetch("w").has("a 0-1 [0] attempt 2").waitsAt(0, time.Hour))).has()
-		g.equal(g.health("waiting_streams", "failing_streams"), "[1 <nil>]")
-	})
-}
-
-// The leader can still be at level 13 when a follower knows that all members support 14.
-func TestLeasesAreBinaryOnceTheLogHasLevel14(t *testing.T) {
-	withGroupAtLevel(t, stream.ConsumerPolicyFeatureLevel, fetchGroup, func(g *testGroup) {
-		g.n.log.level = stream.FeatureLevel
-		for _, isBinary := range []bool{false, true} {
-			g.fetch(fmt.Sprint(isBinary))
-			sub, _ := g.n.Subscription("g")
-			w, err := g.n.Worker(sub.Number, fmt.Sprint(isBinary))
-			if err != nil || w.IsBinary != isBinary {
-				g.Errorf("got %+v, %v; want IsBinary %t", w, err, isBinary)
-			}
-		}
-	})
-}
-
 func TestFetchReturnsAppendTimes(t *testing.T) {
 	withGroup(t, fetchGroup, func(g *testGroup) {
 		start := time.Now().UnixMilli()

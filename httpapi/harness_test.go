@@ -124,6 +124,7 @@ func (n *testNode) Submit(ctx context.Context, c stream.Command) (stream.Result,
 	if err != nil {
 		return stream.Result{}, err
 	}
+	c = asAtLevel(c, n.log.level)
 	if err := n.log.CheckEnvelope(stream.AppendToEnvelope(stream.NewEnvelope(nil), c)); err != nil {
 		n.tb.Logf("a request caused an invalid command: %v", err)
 		return stream.Result{}, errors.New("invalid command") // without err, which the server could turn into a 400

@@ -31,11 +31,7 @@ func (s *Server) head(c *request.Context) error {
 	h[header.ContentType] = []string{string(info.ContentType)}
 	h[header.NextOffset] = []string{info.Tail.String()}
 	header.SetIndex(h, header.NextIndex, info.TailIndex)
-	if s.cluster.Supports(stream.AliasConditionFeatureLevel) {
-		header.SetIncarnation(h, info.NewestIncarnation())
-	} else {
-		header.SetIncarnation(h, info.Incarnation)
-	}
+	header.SetIncarnation(h, info.NewestIncarnation())
 	h[header.ETag] = []string{tag}
 	if ttl := info.Lifetime.TTLText(); ttl != "" {
 		h[header.TTL] = []string{ttl}

@@ -79,7 +79,7 @@ func (s *Server) registerSubscriptionRoutes(root string) {
 	a := &subscriptions.API{
 		Replica: s.replica, Subscriptions: s.cfg.Subscriptions, Webhooks: s.cfg.Webhooks, DeliveryErrors: s.cfg.DeliveryErrors,
 		Base: s.base, Aliases: s.aliases, PublicURL: s.cfg.PublicURL,
-		Groups: s.groups(), Readers: s.readers, InlineMessages: s.cfg.InlineMessages, Cluster: s.cluster,
+		Groups: s.groups(), Readers: s.readers, InlineMessages: s.cfg.InlineMessages,
 		Quota: subs.Quota{PerClient: s.cfg.ClientSubscriptionsMax, PerStream: s.cfg.StreamSubscriptionsMax},
 	}
 	if own, ok := s.cfg.Authenticator.(*auth.Authenticator); ok {

@@ -13,10 +13,6 @@ import (
 	"mainstem/stream/subs"
 )
 
-func (n *testNode) QueuedLinks(s *subs.Subscription, after uint64, limit int) ([]subs.LinkInfo, uint64, error) {
-	return n.database().QueuedLinks(s, after, limit)
-}
-
 func (n *testNode) Link(number uint64, name stream.Name) (subs.LinkInfo, bool, error) {
 	return n.database().Link(number, name)
 }
@@ -27,10 +23,10 @@ type queueWorker struct {
 	n *testNode
 	s *httpapi.Server
 
-	Token, Next string
-	WakeID      string `json:"wake_id"`
-	Generation  uint64
-	Streams     []subs.StreamBody
+	Token      string
+	WakeID     string `json:"wake_id"`
+	Generation uint64
+	Streams    []subs.StreamBody
 }
 
 const fromStartConfig = `{"type":"pull-wake","pattern":"q/*","wake_stream":"wakes","wake_on":["append","close"],"from":"start"}`
@@ -61,22 +57,24 @@ func (w *queueWorker) read(r *response) {
 func (w *queueWorker) claim() {
 	w.t.Helper()
 	w.read(w.post("claim", `{"worker":"w"}`))
-	w.Next = ""
 }
 
 func (w *queueWorker) ack(members string) *response {
 	return w.post("ack", fmt.Sprintf(`{"wake_id":%q,"generation":%d,%s}`, w.WakeID, w.Generation, members))
 }
 
-// more sends the cursors, and checks the streams in the response.
-func (w *queueWorker) more(want string, cursors ...string) {
+// next ends the wake with some cursors, claims the next one, and checks its pending streams.
+func (w *queueWorker) next(want string, cursors ...string) {
 	w.t.Helper()
-	w.read(w.ack(fmt.Sprintf(`"after":%q,"acks":[%s]`, w.Next, strings.Join(cursors, ","))))
+	w.ack(`"done":true,"acks":[`+strings.Join(cursors, ",")+`]`).want(w.t, 200)
+	w.claim()
 	var got []string
 	for _, s := range w.Streams {
-		got = append(got, s.Path)
+		if s.HasPending {
+			got = append(got, s.Path)
+		}
 	}
-	if strings.Join(got, " ") != want || w.Streams == nil {
+	if strings.Join(got, " ") != want {
 		w.t.Fatalf("got %+v, want %q", w.Streams, want)
 	}
 }
@@ -89,51 +87,35 @@ func cursorAt(path, offset string) string {
 	return fmt.Sprintf(`{"stream":%q,"offset":%q}`, path, offset)
 }
 
-func TestAWorkerFollowsTheQueueWithinOneWake(t *testing.T) {
+func TestAStreamIsPendingUntilItsDataAndItsCloseAreAcknowledged(t *testing.T) {
 	w := newQueueWorker(t)
-	w.read(w.ack(`"after":"","limit":0`))
-	if len(w.Streams) != 0 {
-		t.Fatalf("got %+v with the limit 0", w.Streams)
-	}
-	w.read(w.ack(fmt.Sprintf(`"after":%q,"limit":1`, w.Next)))
-	a := w.stream("q/a")
-	w.more("q/b q/c")
-	b, c := w.stream("q/b"), w.stream("q/c")
-	w.more("")
-
+	a, b, c := w.stream("q/a"), w.stream("q/b"), w.stream("q/c")
 	tail := w.n.apply(true, create("q/0", "text/plain", "1"), appendTo("q/a", "text/plain", "2"))
-	w.more("q/0")
-	w.more("q/a", cursorAt("q/a", a.TailOffset))
+	w.next("q/0 q/a q/b q/c", cursorAt("q/a", a.TailOffset), cursorAt("q/b", b.AckedOffset))
 	if got := w.stream("q/a"); got.AckedOffset != a.TailOffset {
 		t.Fatalf("got %+v after the acknowledgement of %s", got, a.TailOffset)
 	}
-	w.more("q/b q/a", cursorAt("q/b", b.AckedOffset), cursorAt("q/a", a.AckedOffset)) // unchanged, and invalid
 
 	w.n.apply(true, stream.Delete{Name: "q/c"}, stream.Append{Name: "q/a", Close: true})
 	w.ack(`"acks":[`+cursorAt("q/c", c.TailOffset)+`]`).wantRejection(t, 409, "INVALID_OFFSET")
-	w.more("q/a", cursorAt("q/c", c.TailOffset), cursorAt("q/b", b.TailOffset), cursorAt("q/a", tail.String()))
-	w.more("", fmt.Sprintf(`{"stream":"q/a","offset":%q,"closed":true}`, tail))
-	w.Next = ""
-	w.more("q/0")
+	w.next("q/0 q/a", cursorAt("q/b", b.TailOffset), cursorAt("q/a", tail.String()))
+	w.next("q/0", fmt.Sprintf(`{"stream":"q/a","offset":%q,"closed":true}`, tail))
 
-	for _, members := range []string{`"after":"x"`, `"after":"999"`, `"after":"","limit":1001`, `"after":"","limit":-1`} {
-		w.ack(members).wantRejection(t, 400, "INVALID_REQUEST")
-	}
-	if got := strings.TrimSpace(w.ack(`"after":"","done":true`).text()); got != `{"ok":true,"next_wake":true}` {
+	if got := strings.TrimSpace(w.ack(`"done":true`).text()); got != `{"ok":true,"next_wake":true}` {
 		t.Fatalf("got %s", got)
 	}
-	w.ack(`"after":""`).wantRejection(t, 409, "FENCED")
+	w.ack(`"acks":[]`).wantRejection(t, 409, "FENCED")
 }
 
 func TestAWakeReportsRemovedData(t *testing.T) {
 	w := newQueueWorker(t)
 	to, _ := stream.ParseOffset(w.stream("q/a").TailOffset)
 	w.n.apply(true, appendTo("q/a", "text/plain", "2"), stream.Trim{Name: "q/a", To: &to})
-	w.more("q/a q/b q/c")
+	w.next("q/a q/b q/c")
 	if a := w.stream("q/a"); !a.Trimmed || a.AckedOffset != to.String() || w.stream("q/b").Trimmed {
 		t.Fatalf("got %+v", w.Streams)
 	}
-	if w.more("q/a", cursorAt("q/a", to.String())); w.stream("q/a").Trimmed {
+	if w.next("q/a q/b q/c", cursorAt("q/a", to.String())); w.stream("q/a").Trimmed {
 		t.Fatalf("got %+v after the acknowledgement of the gap", w.Streams)
 	}
 }
@@ -150,7 +132,7 @@ func TestAnOperatorSkipsAndRewindsWhileAWorkerHasTheLease(t *testing.T) {
 		} else if got := r.parseJSON(t)["acked_offset"]; got != want {
 			t.Fatalf("%s: got %s, want %s", body, r.text(), want)
 		}
-		w.ack(`"after":"","acks":[`+cursorAt("q/a", tail)+`]`).wantRejection(t, 409, "FENCED")
+		w.ack(`"acks":[`+cursorAt("q/a", tail)+`]`).wantRejection(t, 409, "FENCED")
 		do(w.s, "PUT", subscriptionsPath+"p", fromStartConfig).want(t, 200)
 		if w.claim(); w.stream("q/a").AckedOffset != want || w.stream("q/a").HasPending != isPending {
 			t.Fatalf("%s: got %+v, want the cursor %s", body, w.stream("q/a"), want)

@@ -200,15 +200,9 @@ func TestEachIncarnationOfAStreamIsAValidCondition(t *testing.T) {
 }
 
 func TestAnAliasIsNoConditionBelowItsLevel(t *testing.T) {
-	n, s, before, after := restoredNumbers(t, stream.AliasConditionFeatureLevel-1)
+	_, s, _, after := restoredNumbers(t, stream.AliasConditionFeatureLevel-1)
 	for method, body := range map[string]string{"POST": "8", "PUT": "", "DELETE": ""} {
 		do(s, method, base+"s", body, "Content-Type", "application/json", "Stream-Incarnation", after).want(t, 412)
-	}
-	s = serveBelow(t, n, stream.AliasConditionFeatureLevel)
-	for _, method := range []string{"HEAD", "PUT"} {
-		if got := do(s, method, base+"s", "", "Content-Type", "application/json").header.Get("Stream-Incarnation"); got != before {
-			t.Errorf("%s: got the incarnation %s, want %s", method, got, before)
-		}
 	}
 }
 

@@ -16,7 +16,7 @@ const (
 	FeatureLevel = 15
 	// OldestPeerFeatureLevel is the floor for running members: the level of the previous release. A cluster can hold it,
 	// and that release must then be able to use everything that this version stores.
-	OldestPeerFeatureLevel = 13
+	OldestPeerFeatureLevel = 14
 )
 
 // What each level added. Stored log entries and replicas depend on these numbers, so none of them ever changes.
@@ -83,8 +83,6 @@ const (
 	sharedTrimsFeatureLevel = 14
 	// AliasConditionFeatureLevel accepts an alias as Condition.Incarnation, so that clients can get Info.NewestIncarnation.
 	AliasConditionFeatureLevel = 14
-	// PeerTLSFeatureLevel makes nodes with a join token refuse connections without TLS.
-	PeerTLSFeatureLevel = 14
 	// CloseWillFeatureLevel records whether a failed stream ends with the will of its writer.
 	CloseWillFeatureLevel = 14
 	// TimersFeatureLevel makes a chosen retry delay a wait, and added pattern lists, and rewinds and skips of a folder.

@@ -14,8 +14,5 @@
 // of one are invalid on the other. Anyone who reaches the port gets a proof, and can test guesses of the token offline,
 // so the token must be random. Certificates add a second, independent check.
 //
-// While a member may lack TLS, peertls also accepts plain connections. An attacker between two nodes can force one, and
-// then read and change its messages.
-//
 // The package has no knowledge of Raft, of members, or of the meaning of a request.
 package peer

@@ -94,9 +94,7 @@ func (w *write) rule() *Rule {
 		}
 		return w.replica.ruleFor(w.name)
 	}
-	// The client then gets 404, and sends a PUT. A rule must not create the stream without its lifetime.
-	isTooNew := !w.Creation.IsNone() && !w.replica.cfg.Cluster.Supports(stream.AppendLifetimeFeatureLevel)
-	if cmd, _ := w.cmd.(stream.Append); isTooNew || !cmd.CanBeFirst() {
+	if cmd, _ := w.cmd.(stream.Append); !cmd.CanBeFirst() {
 		return nil
 	}
 	rule := &Rule{CreateOnAppend: true}

@@ -20,7 +20,6 @@ type Groups interface {
 	EachLinkError(number uint64, visit func(name stream.Name, text string) bool) error
 	WatchGroup(number uint64, worker string) (changed <-chan struct{}, workerChanged func() bool, enqueue func(subs.Demand), stop func())
 	ReuseIterators() (stop func())
-	UsedLevel() byte
 	IndexAt(name stream.Name, o stream.Offset) (uint64, error)
 	IndexAfterAppend(name stream.Name, index uint64) (uint64, error)
 	AppendTimes(name stream.Name, from stream.Offset, count uint64, visit stream.TimeVisitor) error

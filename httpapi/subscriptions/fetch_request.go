@@ -78,7 +78,7 @@ func (q *fetchRequest) wait() time.Duration { return time.Duration(q.Wait) * tim
 // fetchCommand returns the command for a request. The local database then has each lease that the request mentions.
 func (a *API) fetchCommand(c *request.Context, sub *subs.Subscription, q *fetchRequest) (cmd subs.Fetch, err error) {
 	cmd = subs.Fetch{Number: sub.Number, Worker: q.Worker, Seq: q.Seq, StreamsMax: q.MaxStreams, IsExclusive: q.Exclusive, Stop: q.Stop,
-		IsBinary: a.Groups.UsedLevel() >= stream.BinaryLeasesFeatureLevel}
+		IsBinary: true}
 	if sub.Config.Kind == subs.Webhook {
 		if cmd.Generation, err = a.Webhooks.VerifyToken(c.Ctx(), q.Token, sub.Number); err != nil {
 			return cmd, signingKeyError(err)
@@ -87,7 +87,7 @@ func (a *API) fetchCommand(c *request.Context, sub *subs.Subscription, q *fetchR
 	// A request without acks may propose nothing, and must still find the leases of a lost response.
 	mustWait, mentioned := len(q.Acks) == 0, make(map[uint64]bool, len(q.Acks))
 	for _, ack := range q.Acks {
-		parsed, err := ack.parse(a.retryAfterMax())
+		parsed, err := ack.parse()
 		if err != nil {
 			return cmd, err
 		}
@@ -108,14 +108,7 @@ func (a *API) fetchCommand(c *request.Context, sub *subs.Subscription, q *fetchR
 	return cmd, err
 }
 
-func (a *API) retryAfterMax() time.Duration {
-	if a.Cluster.Supports(stream.TimersFeatureLevel) {
-		return subs.RetryAfterMax
-	}
-	return subs.Level13RetryAfterMax
-}
-
-func (k *leaseAck) parse(retryAfterMax time.Duration) (subs.LeaseAck, error) {
+func (k *leaseAck) parse() (subs.LeaseAck, error) {
 	name, rejection := subs.ParsePath(k.Stream)
 	switch {
 	case k.Stream == "" || k.Lease == 0 || k.NextIndex == nil || *k.NextIndex > stream.IntegerMax:
@@ -135,7 +128,7 @@ func (k *leaseAck) parse(retryAfterMax time.Duration) (subs.LeaseAck, error) {
 		}
 	}
 	if k.RetryAfter != nil {
-		ms := min(*k.RetryAfter, uint64(retryAfterMax.Milliseconds()))
+		ms := min(*k.RetryAfter, uint64(subs.RetryAfterMax.Milliseconds()))
 		ack.RetryAfter = max(time.Duration(ms)*time.Millisecond, subs.RetryAfterMin)
 	}
 	return ack, nil

@@ -144,7 +144,7 @@ func (f *fetch) encode(q *fetchRequest) ([]byte, error) {
 
 func (f *fetch) summary(q *fetchRequest) fetchBody {
 	return fetchBody{Revoked: append([]uint64{}, f.out.Revoked...), Rewound: f.rewound(q), Paused: f.out.IsPaused,
-		More: f.out.Pending, LeaseTTL: f.leaseTTL().Milliseconds(), Waited: f.waited.Milliseconds(), RetryAfterMax: f.retryAfterMax().Milliseconds()}
+		More: f.out.Pending, LeaseTTL: f.leaseTTL().Milliseconds(), Waited: f.waited.Milliseconds(), RetryAfterMax: subs.RetryAfterMax.Milliseconds()}
 }
 
 // rewound returns the revoked leases whose running message will be delivered again.

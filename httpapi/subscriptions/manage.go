@@ -60,8 +60,6 @@ func (a *API) create(c *request.Context, id subs.ID) error {
 	}
 	owner, quota := a.quotaOf(c)
 	cmd := subs.Create{ID: id, Config: *config, BaseURL: a.publicBase(c.Request()), Owner: owner, Quota: quota, FromStart: q.fromStart}
-	// A member at feature level 13 lets each reader of the wake stream acknowledge messages, unless the subscription has this mark.
-	cmd.RequiresSubscribe = config.Kind == subs.PullWake && config.Pattern != "" && !a.Cluster.Supports(stream.ConsumerPolicyFeatureLevel+1)
 	done, err := a.admitGrowth(c, id, config, config.Streams)
 	if err != nil {
 		return err

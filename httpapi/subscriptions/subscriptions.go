@@ -28,8 +28,6 @@ type Database interface {
 	// Links returns the linked streams of a subscription. If there are more than limit, it returns
 	// only those with pending data.
 	Links(number uint64, limit int) ([]subs.LinkInfo, error)
-	// QueuedLinks returns up to limit pending streams after a rank, and the rank for the next call.
-	QueuedLinks(s *subs.Subscription, after uint64, limit int) (links []subs.LinkInfo, next uint64, err error)
 	// Link returns one linked stream. ok is false if there is no such link.
 	Link(number uint64, name stream.Name) (link subs.LinkInfo, ok bool, err error)
 	// EachLinked visits the streams of a subscription until visit returns false.
@@ -78,7 +76,6 @@ const bodyValuesMax = 10 * subs.StreamsMax
 // subscription without a complete subs.Queue needs a pass over all its links.
 type API struct {
 	Replica        *replica.Replica
-	Cluster        interface{ Supports(level byte) bool }
 	Subscriptions  Database // nil if subscriptions are disabled
 	Groups         Groups   // nil without fetch
 	Readers        *live.Readers

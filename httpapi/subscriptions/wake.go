@@ -3,10 +3,8 @@ package subscriptions
 import (
 	"cmp"
 	"net/http"
-	"strconv"
 	"strings"
 
-	"mainstem/httpapi/admit"
 	"mainstem/httpapi/header"
 	"mainstem/httpapi/request"
 	"mainstem/stream"
@@ -28,10 +26,6 @@ type wakeRequest struct {
 		Closed bool   `json:"closed"` // an extension of the protocol
 	} `json:"acks"`
 	Done bool `json:"done"`
-
-	// Extensions of the protocol: the worker wants up to Limit streams that follow After in the queue.
-	After *string `json:"after"`
-	Limit *int    `json:"limit"`
 }
 
 type claimBody struct {
@@ -45,11 +39,6 @@ type claimBody struct {
 type ackBody struct {
 	OK       bool `json:"ok"`
 	NextWake bool `json:"next_wake"`
-
-	// Extensions of the protocol, for a request with after.
-	Streams  []subs.StreamBody `json:"streams,omitzero"`
-	Next     string            `json:"next,omitempty"`
-	LeaseTTL int64             `json:"lease_ttl_ms,omitempty"`
 }
 
 // claim responds to POST of claim (§7.2). The worker gets the lease of a pull-wake subscription.
@@ -129,42 +118,11 @@ func (a *API) acknowledge(c *request.Context, id subs.ID, kind subs.Kind) error 
 	if cmd.Acks, err = q.cursors(sub.Config.WakeOn); err != nil {
 		return err
 	}
-	cmd.Lenient = q.After != nil
-	after, limit, err := q.page(sub)
+	out, err := a.submit(c.Ctx(), cmd)
 	if err != nil {
 		return err
-	}
-	out, err := a.submit(c.Ctx(), cmd)
-	switch {
-	case err != nil:
-		return err
-	case cmd.Lenient && !q.Done:
-		return a.writeQueue(c, id, sub.Number, after, limit)
 	}
 	return c.WriteJSON(http.StatusOK, ackBody{OK: true, NextWake: out.Pending})
-}
-
-// writeQueue responds to an acknowledgement with the streams that follow a rank.
-func (a *API) writeQueue(c *request.Context, id subs.ID, number, after uint64, limit int) error {
-	sub, err := a.find(c.Ctx(), id)
-	if err != nil {
-		return err
-	}
-	if sub.Number != number { // The token is not valid for a new subscription with this ID.
-		return &subs.Rejection{Code: subs.SubscriptionNotFound}
-	}
-	if sub.IsPaused() {
-		limit = 0
-	}
-	body, err := admit.Do(c.Ctx(), &c.Permit, admit.Scan, func() (ackBody, error) {
-		links, next, err := a.Subscriptions.QueuedLinks(sub, after, limit)
-		return ackBody{OK: true, Streams: streamBodies(links), Next: strconv.FormatUint(next, 10),
-			LeaseTTL: sub.Config.LeaseTTL.Milliseconds()}, err
-	})
-	if err != nil {
-		return err
-	}
-	return c.WriteJSON(http.StatusOK, body)
 }
 
 // release responds to POST of release (§7.2). The worker returns its lease.
@@ -236,18 +194,4 @@ func (q *wakeRequest) cursors(wakeOn subs.WakeOn) (list []subs.Cursor, err error
 		list = append(list, subs.Cursor{Stream: name, Offset: offset, Closed: ack.Closed && wakeOn != subs.OnAppend})
 	}
 	return list, nil
-}
-
-// page returns the part of the queue that a worker asks for.
-func (q *wakeRequest) page(sub *subs.Subscription) (after uint64, limit int, err error) {
-	if q.After == nil {
-		return 0, 0, nil
-	}
-	if after, err = strconv.ParseUint(cmp.Or(*q.After, "0"), 10, 64); err != nil || after > sub.Queue.Last {
-		return 0, 0, invalidRequest(`after is unknown; use the member next of the last response, or "" for all pending streams`)
-	}
-	if limit = *cmp.Or(q.Limit, new(claimedStreamsMax)); limit < 0 || limit > claimedStreamsMax {
-		return 0, 0, invalidRequest("limit is out of range; use a whole number from 0 to 1000")
-	}
-	return after, limit, nil
 }

@@ -25,9 +25,6 @@ func (s *server) nodeConfig(dir datadir.Dir) node.Config {
 	c.Cluster.AdminToken = &s.credentials.adminToken
 	c.Cluster.JoinKeys = s.credentials.joinTokens.peerKeys
 	c.Cluster.RefusePeers, c.Cluster.Stop = c.RefusesPeers(), s.refuse
-	if s.credentials.peerTLS != nil {
-		c.Cluster.RequireTLS = s.credentials.peerTLS.RefusePlain
-	}
 	c.Cluster.Describe = s.describe
 	c.Cluster.KeyDigests = s.credentials.clients.Digests
 	c.HTTP.Gate = gate{s}

@@ -14,17 +14,17 @@ func TestMaxFeatureLevel(t *testing.T) {
 		want          int
 	}{
 		"not set":        {nil, []string{maxLevelVariable + "="}, 0},
-		"variable":       {nil, []string{maxLevelVariable + "=13"}, 13},
-		"usual variable": {nil, []string{"DS_CLUSTER__MAX_FEATURE_LEVEL=13", maxLevelVariable + "=" + own}, 13},
-		"flag":           {[]string{"--max-feature-level=" + own}, []string{maxLevelVariable + "=13"}, stream.FeatureLevel},
+		"variable":       {nil, []string{maxLevelVariable + "=14"}, 14},
+		"usual variable": {nil, []string{"DS_CLUSTER__MAX_FEATURE_LEVEL=14", maxLevelVariable + "=" + own}, 14},
+		"flag":           {[]string{"--max-feature-level=" + own}, []string{maxLevelVariable + "=14"}, stream.FeatureLevel},
 	} {
 		if l, err := loadServe(t, tt.args, tt.environ); err != nil || l.Cluster.MaxLevel != tt.want {
 			t.Errorf("%s: got %d, %v, want %d", name, l.Cluster.MaxLevel, err, tt.want)
 		}
 	}
 	for text, want := range map[string]string{
-		"0.7.0": "for example 13", "true": "is not a feature level",
-		"0": "the lowest feature level", "12": "upgrade by a full stop", "-9": "which is 13",
+		"0.7.0": "for example 14", "true": "is not a feature level",
+		"0": "the lowest feature level", "12": "upgrade by a full stop", "-9": "which is 14",
 		fmt.Sprint(stream.FeatureLevel + 1): "above the feature level of this version, which is " + own,
 		"265":                               "above the feature level",
 	} {

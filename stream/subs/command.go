@@ -92,7 +92,7 @@ type Ack struct {
 	Acks            []Cursor `json:",omitempty"`
 	Done            bool     `json:",omitempty"`
 	WebhookResponse bool     `json:",omitempty"` // sent in the response of a webhook; invalid cursors are ignored
-	Lenient         bool     `json:",omitempty"` // the cursors have the rules of a WebhookResponse
+	Lenient         bool     `json:",omitempty"` // only in old log entries: the cursors have the rules of a WebhookResponse
 }
 
 // Release ends a claim before its lease expires (§7.2).

@@ -32,7 +32,7 @@ type Subscription struct {
 	CreatedAt stream.Time
 	Owner     string `json:",omitempty"` // the client that created it, if a quota applied
 
-	RequiresSubscribe bool        `json:",omitempty"` // only nodes at feature level 13 read it; later ones always require subscribe
+	RequiresSubscribe bool        `json:",omitempty"` // has no effect, but is part of what older releases stored
 	PausedAt          stream.Time `json:",omitempty"`
 	LeaseChange       LeaseChange `json:",omitzero"`
 

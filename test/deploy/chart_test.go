@@ -142,9 +142,9 @@ func TestChartRejectsInvalidValues(t *testing.T) {
 func TestSettingsBecomeEnvironmentVariables(t *testing.T) {
 	rendered := render(t, validValues["settings"]) +
 		render(t, `config: {streams: {rules: [{pattern: "runs/**", retention_bytes: 10000000, ttl: 24h}]}}`) +
-		render(t, `config: {cluster: {max_feature_level: 13}}`)
+		render(t, `config: {cluster: {max_feature_level: 14}}`)
 	for _, want := range []string{
-		"- name: DS_CLUSTER__MAX_FEATURE_LEVEL\n              value: \"13\"",
+		"- name: DS_CLUSTER__MAX_FEATURE_LEVEL\n              value: \"14\"",
 		`value: "[{\"pattern\":\"runs/**\",\"retention_bytes\":10000000,\"ttl\":\"24h\"}]"`,
 		"- name: DS_LIMITS__MAX_BODY_BYTES\n              value: \"20MiB\"",
 		"- name: DS_LIMITS__MAX_LIVE_READERS\n              value: \"1000000\"",

@@ -9,14 +9,12 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"mainstem/cluster/peer/peertls"
-	"mainstem/stream"
 	"mainstem/test/harness"
 )
 
@@ -33,7 +31,7 @@ type peerRelay struct {
 	mode   atomic.Int32
 	seen   harness.LogBuffer
 
-	tried, plain, openPlain atomic.Int64 // connections: with TLS, without, and of the latter those that are open
+	tried, plain atomic.Int64 // connections with and without TLS
 }
 
 func (r *peerRelay) forward(near, far net.Conn) {
@@ -48,8 +46,6 @@ func (r *peerRelay) forward(near, far net.Conn) {
 	switch mode := r.mode.Load(); {
 	case first[0] != 0x16:
 		r.plain.Add(1)
-		r.openPlain.Add(1)
-		defer r.openPlain.Add(-1)
 	case mode == closeTLS:
 		r.tried.Add(1)
 		return
@@ -79,7 +75,7 @@ func TestARelayBetweenNodesReadsNoMessage(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := &peerRelay{config: &tls.Config{Certificates: []tls.Certificate{pair}, InsecureSkipVerify: true, NextProtos: []string{peertls.Protocol}}}
-	c := harness.NewCluster(t, 2, "--join-token-file", harness.JoinTokenIn(t, harness.Dir(t)))
+	c, token := harness.NewCluster(t, 2), []string{"--join-token-file", harness.JoinTokenIn(t, harness.Dir(t))}
 	c.Relay(r.forward)
 	args := c.Nodes[0].Args
 	restart := func(mode int32, more ...string) {
@@ -101,23 +97,18 @@ func TestARelayBetweenNodesReadsNoMessage(t *testing.T) {
 	await := func(what string, isTrue func() bool) {
 		harness.Eventually(t, 30*time.Second, what, func() error {
 			if !isTrue() {
-				return fmt.Errorf("%d attempts with TLS, %d open plain connections", r.tried.Load(), r.openPlain.Load())
+				return fmt.Errorf("%d attempts with TLS, %d plain connections", r.tried.Load(), r.plain.Load())
 			}
 			return nil
 		})
 	}
 
-	restart(closeTLS, "--max-feature-level", strconv.Itoa(stream.PeerTLSFeatureLevel-1))
+	restart(forwardTLS)
 	if !isReadable() {
-		t.Fatal("at the held level, the nodes must accept plain connections, in which the relay finds a message")
+		t.Fatal("without a token, the connections are plain, so the relay must find a message")
 	}
 
-	restart(closeTLS)
-	await("a node refuses plain connections", func() bool {
-		return strings.Contains(c.Nodes[0].Log()+c.Nodes[1].Log(), "no TLS connection to another node")
-	})
-	await("the plain connections end", func() bool { return r.openPlain.Load() == 0 })
-	r.mode.Store(forwardTLS)
+	restart(forwardTLS, token...)
 	if isReadable() {
 		t.Fatal("the relay has read a message")
 	}
@@ -127,7 +118,7 @@ func TestARelayBetweenNodesReadsNoMessage(t *testing.T) {
 	}
 	for _, mode := range []int32{closeTLS, endTLS} {
 		tried, plain := r.tried.Load(), r.plain.Load()
-		restart(mode)
+		restart(mode, token...)
 		await("the nodes try to connect", func() bool { return r.tried.Load() > tried+20 })
 		for _, n := range c.Nodes {
 			if s, err := n.Status(); err != nil || s.Leader != "" || r.plain.Load() != plain {

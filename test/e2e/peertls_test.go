@@ -55,7 +55,7 @@ func TestChangePeerTLS(t *testing.T) {
 	// Since the last restarts, all connections must use verified TLS.
 	for _, n := range c.Nodes {
 		for _, direction := range []string{"in", "out"} {
-			if got := connectionCount(t, n, direction, "plain") + connectionCount(t, n, direction, "unverified"); got != 0 {
+			if got := connectionCount(t, n, direction, "unverified"); got != 0 {
 				t.Errorf("%s has %v connections (%s) without verified TLS", n.ID, got, direction)
 			}
 			if got := connectionCount(t, n, direction, "verified"); got == 0 {

@@ -187,8 +187,6 @@ func (n *node) callPullWake() {
 		`body={"wake_id":%q,"generation":%s,"acks":[{"stream":"jobs/1","offset":%q}]}`,
 		claim.field("wake_id"), claim.field("generation"), tail)}
 	n.call("acknowledgeClaim", 200, ack...)
-	n.call("acknowledgeClaim", 200, id, "bearer="+claim.field("token"),
-		fmt.Sprintf(`body={"wake_id":%q,"generation":%s,"after":"","limit":10}`, claim.field("wake_id"), claim.field("generation")))
 	n.call("releaseClaim", 204, ack...)
 	n.call("acknowledgeClaim", 409, ack...)
 	n.call("rewindSubscription", 204, id, `body={"stream":"jobs/1","offset":"-1"}`)

@@ -19,8 +19,8 @@ const (
 	badJob    = "jobs/bad" // The worker never acknowledges it.
 )
 
-// followQueue works until the deadline. It learns of streams only from the queue, and keeps each wake until it is
-// fenced. It returns the offset up to which each stream was handed over without a gap.
+// followQueue claims wakes until the deadline, and handles up to three pending streams in each. It returns the offset up
+// to which each stream was handed over without a gap.
 func followQueue(t *testing.T, c *Cluster, random *rand.Rand, deadline time.Time) map[string]string {
 	reached := map[string]string{}
 	for ; time.Now().Before(deadline); time.Sleep(300 * time.Millisecond) {
@@ -29,34 +29,27 @@ func followQueue(t *testing.T, c *Cluster, random *rand.Rand, deadline time.Time
 			WakeID     string `json:"wake_id"`
 			Generation uint64
 			Token      string
+			Streams    []subs.StreamBody
 		}
 		if r.Status != 200 || json.Unmarshal([]byte(r.Body), &claim) != nil {
 			continue
 		}
-		for after, acks := "", []string(nil); time.Now().Before(deadline); time.Sleep(300 * time.Millisecond) {
-			r = requestAnyNode(c, random, "POST", queuePath+"/ack", Headers{"Authorization": "Bearer " + claim.Token},
-				fmt.Sprintf(`{"wake_id":%q,"generation":%d,"after":%q,"limit":3,"acks":[%s]}`,
-					claim.WakeID, claim.Generation, after, strings.Join(acks, ",")))
-			var page struct {
-				Streams []subs.StreamBody
-				Next    string
+		var acks []string
+		for _, i := range random.Perm(len(claim.Streams)) {
+			s := claim.Streams[i]
+			if s.Path == badJob || !s.HasPending || len(acks) == 3 {
+				continue
 			}
-			if r.Status != 200 || json.Unmarshal([]byte(r.Body), &page) != nil {
-				if r.Status != 409 {
-					t.Errorf("ack: %d %s", r.Status, r.Body)
-				}
-				break
+			if strings.HasSuffix(s.AckedOffset, "_0000000000000000") || s.AckedOffset <= reached[s.Path] {
+				reached[s.Path] = s.TailOffset
 			}
-			after, acks = page.Next, nil
-			for _, s := range page.Streams {
-				if s.Path == badJob {
-					continue
-				}
-				if strings.HasSuffix(s.AckedOffset, "_0000000000000000") || s.AckedOffset <= reached[s.Path] {
-					reached[s.Path] = s.TailOffset
-				}
-				acks = append(acks, fmt.Sprintf(`{"stream":%q,"offset":%q}`, s.Path, s.TailOffset))
-			}
+			acks = append(acks, fmt.Sprintf(`{"stream":%q,"offset":%q}`, s.Path, s.TailOffset))
+		}
+		time.Sleep(300 * time.Millisecond)
+		r = requestAnyNode(c, random, "POST", queuePath+"/ack", Headers{"Authorization": "Bearer " + claim.Token},
+			fmt.Sprintf(`{"wake_id":%q,"generation":%d,"done":true,"acks":[%s]}`, claim.WakeID, claim.Generation, strings.Join(acks, ",")))
+		if r.Status != 200 && r.Status != 409 {
+			t.Errorf("ack: %d %s", r.Status, r.Body)
 		}
 	}
 	return reached

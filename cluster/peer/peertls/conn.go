@@ -24,7 +24,8 @@ type secured struct {
 	layer *Layer
 }
 
-// Listen returns a listener. Its connections detect at the first read whether the other end uses TLS.
+// Listen returns a listener. Its connections detect at the first read whether the other end uses TLS, so that a caller
+// without TLS can be told why it is refused.
 func (n *secured) Listen() (net.Listener, error) {
 	l, err := n.inner.Listen()
 	if err != nil {
@@ -48,8 +49,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	return c, nil
 }
 
-// Dial connects and performs the TLS handshake. While plain connections are allowed, it connects
-// again without TLS if the handshake fails.
+// Dial connects and performs the TLS handshake.
 func (n *secured) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	c, err := n.dialTLS(ctx, addr)
 	failed, ok := errors.AsType[*handshakeError](err)
@@ -57,26 +57,16 @@ func (n *secured) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		return c, err
 	}
 	l := n.layer
-	if l.refusesPlain.Load() {
-		l.conns.WithLabelValues(outgoing, refused).Inc()
-		switch warn := l.warnings.Allow("dial " + addr); {
-		case warn && failed.unproven:
-			l.cfg.Log.Warn("no connection to another node: it does not prove its identity, "+
-				"and cluster.tls.mode is required on this node", "addr", addr, "err", failed.cause)
-		case warn:
-			l.cfg.Log.Info("no TLS connection to another node: it is stopping, has no join token, or runs an older version",
-				"addr", addr, "err", failed.cause)
-		}
-		return nil, err
+	l.conns.WithLabelValues(outgoing, refused).Inc()
+	switch warn := l.warnings.Allow("dial " + addr); {
+	case warn && failed.unproven:
+		l.cfg.Log.Warn("no connection to another node: it does not prove its identity, "+
+			"and cluster.tls.mode is required on this node", "addr", addr, "err", failed.cause)
+	case warn:
+		l.cfg.Log.Info("no TLS connection to another node: it is stopping, has no join token, or runs an older version",
+			"addr", addr, "err", failed.cause)
 	}
-	if l.warnings.Allow("dial " + addr) {
-		l.cfg.Log.Info("another node does not use TLS yet; the connection is plain", "addr", addr, "err", failed.cause)
-	}
-	raw, err := n.inner.Dial(ctx, addr)
-	if err != nil {
-		return nil, err
-	}
-	return &conn{Conn: raw, layer: l, direction: outgoing, data: raw, handshake: completed}, nil
+	return nil, err
 }
 
 // completed is the handshake of a connection that needs none.
@@ -139,29 +129,17 @@ type conn struct {
 	leaf    *x509.Certificate // of the other end; nil if it has shown none
 	invalid error             // why this node does not trust the certificate
 	secure  bool              // the connection uses TLS
-
-	// isProvedPlain is set by Proves. Until then, a plain connection stays usable for the reason of a refusal.
-	isProvedPlain bool
-}
-
-// prepare returns an error unless the connection can carry data.
-func (c *conn) prepare() error {
-	if c.isProvedPlain && c.layer.refusesPlain.Load() {
-		c.Close()
-		return errPlain
-	}
-	return c.handshake()
 }
 
 func (c *conn) Read(b []byte) (int, error) {
-	if err := c.prepare(); err != nil {
+	if err := c.handshake(); err != nil {
 		return 0, err
 	}
 	return c.data.Read(b)
 }
 
 func (c *conn) Write(b []byte) (int, error) {
-	if err := c.prepare(); err != nil {
+	if err := c.handshake(); err != nil {
 		return 0, err
 	}
 	return c.data.Write(b)

@@ -1,7 +1,7 @@
 // Package peertls adds TLS to the connections between nodes. The certificates come from files, or the
-// node makes a throwaway one. Until Layer.RefusePlain, the same port also accepts connections without TLS.
+// node makes a throwaway one. A connection without TLS is refused.
 //
-//	peer ── Dial, Listen ──▶ Layer.Wrap ── TLS, or none ──▶ Network
+//	peer ── Dial, Listen ──▶ Layer.Wrap ────── TLS ───────▶ Network
 //	  └──── Proves(node ID, hosts) ◀── connection
 //
 // The caller calls Proves after the other end has sent its node ID. Before this call, nothing that the

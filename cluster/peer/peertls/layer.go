@@ -25,7 +25,6 @@ const (
 	incoming = "in"
 	outgoing = "out"
 
-	plain      = "plain"
 	unverified = "unverified"
 	verified   = "verified"
 	refused    = "refused"
@@ -38,8 +37,6 @@ type Layer struct {
 	current  atomic.Pointer[credentials]
 	warnings loglimit.Limiter
 	conns    *prometheus.CounterVec
-
-	refusesPlain atomic.Bool
 }
 
 // Open reads the files. It returns a *filewatch.ReadError if a file cannot be read, and another
@@ -51,15 +48,14 @@ func Open(cfg Config) (*Layer, error) {
 	l := &Layer{cfg: cfg.withDefaults(), warnings: loglimit.Limiter{Interval: warnInterval}}
 	l.conns = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "mainstem_peer_connections_total",
-		Help: "Connections between nodes, by direction and by security: plain (no TLS), unverified (TLS), " +
+		Help: "Connections between nodes, by direction and by security: unverified (TLS), " +
 			"verified (TLS with a valid certificate) or refused.",
 	}, []string{"direction", "security"})
 	for _, direction := range []string{incoming, outgoing} {
-		for _, security := range []string{plain, unverified, verified, refused} {
+		for _, security := range []string{unverified, verified, refused} {
 			l.conns.WithLabelValues(direction, security)
 		}
 	}
-	l.refusesPlain.Store(cfg.Mode == Required)
 	if cfg.Mode == Off {
 		c, err := throwawayCredentials()
 		if err != nil {
@@ -99,9 +95,6 @@ func (l *Layer) Run(ctx context.Context) {
 		l.files.Run(ctx)
 	}
 }
-
-// RefusePlain refuses all later connections without TLS, and makes the open ones fail at their next use.
-func (l *Layer) RefusePlain() { l.refusesPlain.Store(true) }
 
 // Watch adds rejected files and a certificate that other nodes do not trust to a list.
 func (l *Layer) Watch(list *conditions.List) {

@@ -109,7 +109,7 @@ func meet(t *testing.T, dialler, listener *end, called string) (m result) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	accepted := make(chan error, 2) // a plain connection may follow an attempt with TLS
+	accepted := make(chan error, 1)
 	defer func() {
 		l.Close()
 		for range accepted { // wait until the listener has ended
@@ -212,10 +212,10 @@ func TestNodesWithAdjacentModesConnect(t *testing.T) {
 		refused           bool
 		want              string
 	}{
-		"none to off":              {noTLS, peertls.Off, false, "b in plain"},
-		"off to none":              {peertls.Off, noTLS, false, "a out plain"},
-		"none to permissive":       {noTLS, peertls.Permissive, false, "b in plain"},
-		"permissive to none":       {peertls.Permissive, noTLS, false, "a out plain"},
+		"none to off":              {noTLS, peertls.Off, true, "b in refused"},
+		"off to none":              {peertls.Off, noTLS, true, "a out refused"},
+		"none to permissive":       {noTLS, peertls.Permissive, true, "b in refused"},
+		"permissive to none":       {peertls.Permissive, noTLS, true, "a out refused"},
 		"off to off":               {peertls.Off, peertls.Off, false, "a out unverified, b in unverified"},
 		"off to permissive":        {peertls.Off, peertls.Permissive, false, "a out unverified, b in unverified"},
 		"permissive to off":        {peertls.Permissive, peertls.Off, false, "a out unverified, b in unverified"},
@@ -234,8 +234,11 @@ func TestNodesWithAdjacentModesConnect(t *testing.T) {
 			if (m.dialler != nil) != c.refused || (m.listener != nil) != c.refused {
 				t.Errorf("got %v at the dialler and %v at the listener, want refused %v", m.dialler, m.listener, c.refused)
 			}
-			if errors.Is(m.dialler, peer.ErrNoTLS) != (name == "required to none") {
+			if errors.Is(m.dialler, peer.ErrNoTLS) != (c.listener == noTLS) {
 				t.Errorf("got %v, want ErrNoTLS only from a node without TLS", m.dialler)
+			}
+			if c.dialler == noTLS && !errors.As(m.dialler, new(refusal)) {
+				t.Errorf("got %v, want a refusal that arrives", m.dialler)
 			}
 			if got := counted(t, a, b); got != c.want {
 				t.Errorf("counted %q, want %q", got, c.want)
@@ -486,22 +489,5 @@ func TestRepeatedRefusalsAreLoggedOnce(t *testing.T) {
 	}
 	if n := strings.Count(counted(t, b), "b in refused"); n != 20 {
 		t.Errorf("%d of 20 refusals were counted", n)
-	}
-}
-
-func TestAfterRefusePlainOnlyTLSConnects(t *testing.T) {
-	ca := harness.NewAuthority(t)
-	for _, mode := range []peertls.Mode{peertls.Off, peertls.Permissive} {
-		a, b, old := newEnd(t, "a", mode, offered{ca: ca}), newEnd(t, "b", mode, offered{ca: ca}), newEnd(t, "old", noTLS, offered{})
-		a.layer.RefusePlain()
-		if m := meet(t, a, old, "a"); !errors.Is(m.dialler, peer.ErrNoTLS) || m.listener == nil {
-			t.Errorf("%s: to a node without TLS: got %+v", mode, m)
-		}
-		if m := meet(t, old, a, "old"); !errors.As(m.dialler, new(refusal)) || m.listener == nil {
-			t.Errorf("%s: from a node without TLS: got %+v, want a refusal that arrives", mode, m)
-		}
-		if m := meet(t, a, b, "a"); m != (result{}) {
-			t.Errorf("%s: with TLS: got %+v", mode, m)
-		}
 	}
 }

@@ -3,7 +3,7 @@ package peertls
 import "errors"
 
 var errPlain = errors.New("the connection is plain, and this node accepts only TLS; " +
-	"give the other node the version and the cluster.tls.mode of this one")
+	"give the other node the version, the join token and the cluster.tls.mode of this one")
 
 // Proves returns an error unless the other end has proved that it is the node with this ID, which
 // other nodes reach at these hosts. Only mode required refuses an invalid certificate. Call it
@@ -18,17 +18,13 @@ func (c *conn) Proves(id string, hosts ...string) error {
 	case err == nil:
 		l.conns.WithLabelValues(c.direction, verified).Inc()
 		return nil
-	case l.cfg.Mode == Required, !c.secure && l.refusesPlain.Load():
+	case l.cfg.Mode == Required, !c.secure:
 		l.conns.WithLabelValues(c.direction, refused).Inc()
 		if l.warnings.Allow("refuse " + hostOf(c.RemoteAddr().String())) {
 			l.cfg.Log.Warn("connection refused: the other node has not proved its identity", "node", id, "remote",
 				c.RemoteAddr(), "direction", c.direction, "err", err)
 		}
 		return err
-	case !c.secure:
-		c.isProvedPlain = true
-		l.conns.WithLabelValues(c.direction, plain).Inc()
-		return nil
 	}
 	l.conns.WithLabelValues(c.direction, unverified).Inc()
 	if l.cfg.Mode == Permissive && l.warnings.Allow("unverified "+hostOf(c.RemoteAddr().String())) {
