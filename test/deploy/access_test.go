@@ -24,6 +24,7 @@ func TestTheChartNeverRendersAnOpenNodeByAccident(t *testing.T) {
 		{"install", ownTokens, "only together with the join token"},
 		{"install", "{cluster: {adminToken: {existingSecret: a}}, auth: {generateKey: false}}", "or neither"},
 		{"install", "{cluster: {joinToken: {existingSecret: a}}, auth: {generateKey: false}}", "or neither"},
+		{"upgrade", "", "helm diff, use --dry-run=server"},
 		{"upgrade", "", "config.auth.allow_anonymous=true"},
 		{"upgrade", "config: {auth: {allow_anonymous: true}}", none},
 		{"upgrade", "auth: {generateKey: false}", none},
