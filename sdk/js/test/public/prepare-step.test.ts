@@ -238,17 +238,13 @@ describe("prepareStep after a hand-over", { concurrency: 4, timeout }, () => {
   }
   for (const [name, make] of Object.entries(needy)) {
     it(
-      `finishes without ${name}, and forces no tool again`,
+      `fails the answer if it lacks ${name}, and forces no tool again`,
       withSite(async (site) => {
         const forcing =
           (own = make()): Prepare =>
           async (step) => ({ ...(await own(step)), ...(!step.stepNumber && ticket) })
-        const { ledger, outcomes, errors } = await answer(site, forcing, { output: () => new Price() })
-        assert.deepEqual([ledger, outcomes], [["ticket", "look", "look", "look"], undefined])
-        assert.deepEqual(
-          errors!.map((error) => error.includes("prepareStep has failed")),
-          [true, true],
-        )
+        const { ledger, outcomes } = await answer(site, forcing, { output: () => new Price() })
+        assert.deepEqual([ledger, Object.values(outcomes!)], [["ticket", "look"], ["failed"]])
       }),
     )
   }

@@ -31,8 +31,6 @@ export class Position<T extends ToolSet> {
   readonly #steps: Steps
   readonly #tools: T
   readonly #own: PrepareOptions<T>
-  readonly #onError: (error: unknown) => void
-  #hasWarned = false
   // The number of the last step whose response has its note.
   #noted: number | undefined
   #instructionsLeft = instructionsMax
@@ -40,11 +38,10 @@ export class Position<T extends ToolSet> {
   #earlier: Promise<StepResult<T>[]> | undefined
   #carried: Carried<T> | undefined
 
-  constructor(steps: Steps, tools: T, own: PrepareOptions<T>, onError: (error: unknown) => void) {
+  constructor(steps: Steps, tools: T, own: PrepareOptions<T>) {
     this.#steps = steps
     this.#tools = tools
     this.#own = own
-    this.#onError = onError
   }
 
   /** Stores what a later attempt cannot take from the events of the step that has just ended. */
@@ -107,7 +104,7 @@ export class Position<T extends ToolSet> {
         responseMessages: ownResponses && [...earlier.flatMap(responseOf), ...ownResponses],
       }
     const options = { ...step, ...responses, ...restored, steps, stepNumber: steps.length }
-    return { ...restored, ...definedOf(await this.#askAndNote(options, earlier.length)) }
+    return { ...restored, ...definedOf(await this.#askAndNote(options)) }
   }
 
   // What `prepareStep` returns can hold for all later steps. The notes have its messages and instructions, but no
@@ -138,7 +135,7 @@ export class Position<T extends ToolSet> {
           steps,
           stepNumber,
         } as StepOptions<T>
-        own = await (stored ? this.#ask(options, stepNumber) : this.#askAndNote(options, stepNumber))
+        own = await (stored ? this.#own.prepareStep!(options) : this.#askAndNote(options))
       }
       const { messages: replaced, ...settings } = lastingOf(step, { ...own, ...stored })
       Object.assign(carried.settings, settings)
@@ -147,9 +144,9 @@ export class Position<T extends ToolSet> {
     return own
   }
 
-  async #askAndNote(step: StepOptions<T>, earlierCount: number): Promise<Settings<T> | undefined> {
+  async #askAndNote(step: StepOptions<T>): Promise<Settings<T> | undefined> {
     const editOf = carriesMessages(step) ? editorOf(step.messages) : undefined
-    const own = await this.#ask(step, earlierCount)
+    const own = await this.#own.prepareStep!(step)
     const { messages, instructions, ...contexts } = lastingOf(step, own)
     const { edit, added = 0 } = messages ? editOf!(messages) : {}
     if (added > this.#addedLeft) {
@@ -170,28 +167,6 @@ export class Position<T extends ToolSet> {
     const note = { number: step.stepNumber, carries, job: { settings } }
     await this.#steps.note(note, settings && hasContent ? ["settings"] : [])
     return own
-  }
-
-  // The function can miss a variable that it has set in another process, or a value that no stream can hold. It then
-  // gets only the steps of this attempt, which are whole. Any other error is a decision of the application, or a
-  // failure of `fetch`, whose TypeError has a cause.
-  async #ask(step: StepOptions<T>, earlierCount: number): Promise<Settings<T> | undefined> {
-    try {
-      const own = await this.#own.prepareStep!(step)
-      if (earlierCount && own?.messages?.some(lacksContent)) throw new TypeError("A message has no content.")
-      return own
-    } catch (cause) {
-      if (!earlierCount || !(cause instanceof TypeError) || cause.cause) throw cause
-      const steps = step.steps.slice(earlierCount)
-      const own = await this.#own.prepareStep!({ ...step, steps, stepNumber: steps.length })
-      const text = "prepareStep has failed with the steps of an earlier attempt, so it has got only those of this one."
-      if (!this.#hasWarned) this.#onError(new Error(`${text} Let it handle a missing value.`, { cause }))
-      this.#hasWarned = true
-      const hasRun = step.steps
-        .slice(steps.length)
-        .some(({ toolCalls }) => toolCalls.some(({ toolName }) => canForce(own, toolName)))
-      return hasRun ? { ...own, toolChoice: "auto" } : own
-    }
   }
 
   #carriedInto(messages: ModelMessage[]): Settings<T> {
@@ -232,19 +207,6 @@ function storedSettings<T extends ToolSet>(
   if (!stored || (stored.edit && !messages)) return undefined
   if (stored.lacksInstructions) return { messages }
   return { messages, instructions: stored.instructions, system: undefined } as Settings<T>
-}
-
-function lacksContent(message: ModelMessage | undefined): boolean {
-  const content = message?.content
-  return (
-    content == null || (Array.isArray(content) && content.some((part) => part.type === "text" && part.text == null))
-  )
-}
-
-function canForce<T extends ToolSet>(own: Settings<T> | undefined, name: string): boolean {
-  const { toolChoice, activeTools } = own ?? {}
-  if (typeof toolChoice === "object") return toolChoice.toolName === name
-  return toolChoice === "required" && (activeTools?.includes(name) ?? true)
 }
 
 function carriesMessages<T extends ToolSet>(step: StepOptions<T>): boolean {

@@ -34,7 +34,7 @@ export async function prepare<T extends ToolSet>(
     repetition.check(call)
     await steps.start(call.toolCallId)
   }
-  const position = new Position(steps, tools, own, onError)
+  const position = new Position(steps, tools, own)
   let isComplete = false
   const stopWhen: StopCondition<T> = async (loop) => {
     await steps.settle()

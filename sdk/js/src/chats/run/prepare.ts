@@ -41,7 +41,8 @@ export interface PrepareOptions<T extends ToolSet> {
    * must not happen twice into a tool.
    *
    * The steps of an earlier attempt lack files, contexts and the request. An instance of your own class in a
-   * result is plain JSON there.
+   * result is plain JSON there, and a variable that your function has set after step 0 is empty again. If your
+   * function throws because of that, the answer fails.
    *
    * ```ts
    * await run.prepare({
