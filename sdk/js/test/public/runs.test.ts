@@ -591,7 +591,7 @@ describe("a run that can continue", { concurrency: 4, timeout: 3 * timeout }, ()
   )
 
   it(
-    "passes the preliminary results of a streaming tool, and reports tools that are not prepared",
+    "passes the preliminary results of a streaming tool, and fails at tools that are not prepared",
     withSite(async (site) => {
       const outputs: unknown[] = []
       const server = site.add(async function* (_, __, run) {
@@ -611,7 +611,7 @@ describe("a run that can continue", { concurrency: 4, timeout: 3 * timeout }, ()
         toUIMessageStream: () => streamOf(call("a"), result("a"), call("b"), result("b")),
       }))
       await site.ask(careless, "q2")
-      await site.ended()
+      assert.deepEqual(Object.values((await site.ended()).outcomes!), ["failed"])
       assert.deepEqual([outputs, server.errors, careless.errors.length], [[1, 2], [], 1])
       assert.match(String(careless.errors[0]), /run\.prepare/)
     }),

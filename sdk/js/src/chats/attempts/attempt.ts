@@ -8,6 +8,7 @@ import { lacksRoom, report, throwToHandler, ttlOf } from "../../adapters/shared.
 import {
   AuthenticationError,
   ignore,
+  InvalidRequestError,
   NotFoundError,
   PermissionError,
   UnavailableError,
@@ -17,7 +18,7 @@ import { noop, sleep } from "../../streams.ts"
 import { times } from "../../times.ts"
 import type { Puller, Writer } from "../../writer.ts"
 import { type Kept, lastEventsOf } from "../format/progress.ts"
-import type { PauseRecord } from "../format/records.ts"
+import { type PauseRecord, will } from "../format/records.ts"
 import type { Attempt, AttemptState, CreateWriter, ModelCall, RunParts } from "../run/attempt-interface.ts"
 import type { Prepared, PrepareOptions } from "../run/prepare.ts"
 import { sourceOf } from "../run/sources.ts"
@@ -43,8 +44,6 @@ export type Origin = { seat: Seat | undefined } & ({ data: unknown; taken?: unde
 // A run fails if its provider asks for a longer pause.
 const askedSecondsMax = 3600
 const nothingKept: Kept = { events: [], interrupted: [], unstarted: [], notes: new Map(), isComplete: false }
-// The settings of the functions that have got the warning about their tools.
-const warned = new WeakSet<Settings>()
 
 export class LeasedAttempt implements Attempt {
   state: AttemptState = "entering"
@@ -96,7 +95,7 @@ export class LeasedAttempt implements Attempt {
       leave: () => this.#leave(),
       confirmLease: async () => (await this.#lease)?.confirm(),
       onRest: () => this.#leaveIfDue(),
-      onUnprepared: () => this.#warnOfUnprepared(),
+      onUnprepared: () => this.#failUnprepared(),
     })
     if (modelRetrySeconds) {
       this.#retry = new ModelRetry(this.#steps, {
@@ -244,14 +243,17 @@ export class LeasedAttempt implements Attempt {
     this.#leave()
   }
 
-  // The package cannot notice such a loop if a generator of the application passes on its chunks.
-  #warnOfUnprepared(): void {
-    if (warned.has(this.#settings)) return
-    warned.add(this.#settings)
-    const text =
-      "The loop of a run does not wait for the store, so a deploy or a crash can repeat a call. Pass the tools and " +
-      "your prepareStep through run.prepare, and replace none of its results. Or use createChatHandler."
-    this.#report(new Error(text))
+  // The AI SDK starts a tool even after an abort, so only the abort of the model's call prevents that.
+  #failUnprepared(): never {
+    const { delivery } = this.#run
+    const error = new InvalidRequestError(
+      "The answer has failed, because its tools do not wait for the store, so a deploy or a crash could repeat a call. " +
+        "Pass the tools and your prepareStep through run.prepare, and replace none of its results. Or use createChatHandler.",
+    )
+    this.#report(error)
+    void delivery.end(will, { failed: true })
+    delivery.recording.abort()
+    throw error
   }
 
   #report(error: unknown): void {

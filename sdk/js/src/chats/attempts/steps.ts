@@ -47,8 +47,8 @@ interface Owner {
   confirmLease: () => Promise<void>
   /** Is called when the source may have come to rest between two steps. */
   onRest: () => void
-  /** Is called for each result of a tool that a framework has run without the options of `prepare`. */
-  onUnprepared: () => void
+  /** Fails the answer and throws, because a framework would run a tool without the options of `prepare`. */
+  onUnprepared: () => never
 }
 
 export class Steps {
@@ -78,7 +78,8 @@ export class Steps {
   #isLastStep = false
   // A framework runs the tools.
   #isOfFramework = false
-  #runsAhead = false
+  // The source does not wait for its reader, and can have tools that run on this server.
+  #needsPrepare = false
   // The calls of earlier attempts for which the stream has no result yet.
   readonly #unknown: Map<string, Call>
   // Those of them that the AI SDK gets again, until it has decided.
@@ -171,10 +172,11 @@ export class Steps {
   /** Returns the events that this attempt adds. It pulls the next one only when the store has each effect. */
   follow(
     { next, cancel }: Puller<UIMessageChunk>,
-    kind?: Pick<ModelSource, "isOfFramework" | "runsAhead">,
+    kind?: Pick<ModelSource, "isOfFramework" | "runsAhead" | "runsTools">,
   ): Puller<UIMessageChunk> {
     this.#isOfFramework = !!kind?.isOfFramework
-    this.#runsAhead = !!kind?.runsAhead
+    this.#needsPrepare = !!kind?.runsAhead && kind.runsTools !== false
+    if (kind?.runsTools && !this.#isPrepared) this.#owner.onUnprepared()
     const events = this.#events(next)
     return { next: () => events.next(), cancel }
   }
@@ -407,10 +409,7 @@ export class Steps {
     if (event.type === "tool-input-available") this.#calls.set(event.toolCallId, "passed")
     const value = "output" in event ? event.output : "input" in event && event.input
     if (value instanceof Object) this.#shown.add(value)
-    const isOwnResult = event.type === "tool-output-available" && !event.providerExecuted
-    // An approved tool runs before the first step, and so before `prepareStep`.
-    const isProtected = this.#isPrepared && (!!this.#toolOf || !this.#pump.isInStep)
-    if (isOwnResult && this.#runsAhead && !isProtected) this.#owner.onUnprepared()
+    if (this.#needsPrepare && isOfOwnTool(event) && !this.#isProtected) this.#owner.onUnprepared()
     if (event.type === "reset-step")
       for (const [id, state] of this.#calls) if (state !== "started") this.#calls.delete(id)
     if (event.type === "start-step") this.#held.clear()
@@ -428,6 +427,11 @@ export class Steps {
     const { messageMetadata } = event
     this.#hasStart = true
     return isFirst ? [event] : messageMetadata == null ? [] : [{ type: "message-metadata", messageMetadata }]
+  }
+
+  // An approved tool runs before the first step, and so before `prepareStep`.
+  get #isProtected(): boolean {
+    return this.#isPrepared && (!!this.#toolOf || !this.#pump.isInStep)
   }
 
   // No tool runs for an invalid call. That of a browser is held too, or a crash would keep half a response.
@@ -499,6 +503,12 @@ export class Steps {
     for (const wake of this.#waiters) wake()
     this.#waiters.clear()
   }
+}
+
+// Reports whether an event can be the first one of a call that the provider does not run.
+function isOfOwnTool(event: UIMessageChunk): boolean {
+  const isOfTool = ["tool-input-start", "tool-input-available", "tool-output-available"].includes(event.type)
+  return isOfTool && !(event as { providerExecuted?: boolean }).providerExecuted
 }
 
 // Reports whether the event that a source has ready is the end of its step.

@@ -72,6 +72,8 @@ export interface ModelSource extends Puller<UIMessageChunk> {
   isOfFramework: boolean
   /** The source does not wait for its reader, so its tools need `prepare`. A generator waits. */
   runsAhead: boolean
+  /** Whether it has a tool with `execute`. Only the result of `streamText` shows this before the first call. */
+  runsTools?: boolean | undefined
 }
 
 /** Gives the run of a request its first attempt. */

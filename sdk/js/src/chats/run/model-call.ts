@@ -80,7 +80,7 @@ export interface ModelRun<M extends UIMessage = UIMessage, D = unknown> {
   /**
    * Returns options for `streamText`. With them, a tool starts only when its call is stored, and the next
    * step begins only when its result is stored. A tool that has finished therefore never runs again in a
-   * later attempt.
+   * later attempt. With `createRuns`, an answer [fails](#tools-in-a-run-that-continues) if its tools lack these options.
    *
    * ```ts
    * const options = await run.prepare({ tools, stopWhen: stepCountIs(20) })
@@ -138,7 +138,7 @@ export async function callModel(generate: Generate, parts: Parts): Promise<Pulle
       const source = parts.late.follow(pullerOf(isOfFramework ? chunksOf(answer, onError) : answer))
       const extract = (chunk: UIMessageChunk) => recording.waitFor(chat.files.extract(chunk))
       const chunks = withStart(turn.storesFiles ? withoutFiles(source, extract, isCurrent) : source)
-      return { ...chunks, isOfFramework, runsAhead: isOfFramework || "getReader" in answer }
+      return { ...chunks, isOfFramework, runsAhead: isOfFramework || "getReader" in answer, runsTools: runsTools(answer) }
     },
   }
   const source = attempt ? await attempt.answer(call) : (await call.load()) && (await call.start())
@@ -147,6 +147,12 @@ export async function callModel(generate: Generate, parts: Parts): Promise<Pulle
 
 function isResult(answer: Answer): answer is Exclude<Answer, Source<unknown>> {
   return "toUIMessageStream" in answer || ("stream" in answer && "consumeStream" in answer)
+}
+
+// Versions 5 to 7 keep the tools in a field that their types omit. Without it, the first event of a call decides.
+function runsTools(answer: Answer): boolean | undefined {
+  const { tools } = answer as { tools?: ToolSet }
+  return tools && Object.values(tools).some((tool) => !!tool?.execute)
 }
 
 // `messageMetadata` gets each part. The option `onError` would also replace the texts that the user and the model get.
