@@ -21,10 +21,10 @@ import { noop, within } from "../streams.ts"
 import { answerTimes, times } from "../times.ts"
 import type { Writer } from "../writer.ts"
 import { hasEffect } from "./effects.ts"
-import { takeNew } from "./new-ids.ts"
+import { findStream, takeNew } from "./new-ids.ts"
 import { bufferFull, bufferMax, messageOverhead } from "./recording.ts"
 import type { AnswerOptions, DeliveryOptions } from "./options.ts"
-import { entriesOf, failForUser, forUser, numbered, prefixOf, report, ttlOf } from "./shared.ts"
+import { entriesOf, failForUser, forUser, numbered, prefixOf, recheck, report, ttlOf } from "./shared.ts"
 import { incompleteText } from "./texts.ts"
 import { warnIfUntested } from "./versions.ts"
 
@@ -179,7 +179,7 @@ export class MainstemPubSub extends PubSub {
     const pending = [...this.#publishing].filter(([, its]) => its === topic).map(([published]) => published)
     await within(answerTimes.storeWaitMs, Promise.allSettled(pending))
     try {
-      if (!(await this.#mainstem.info(this.#nameOf(topic)))) return []
+      if (!(await this.#findEvents(topic))) return []
       const batches = this.#mainstem.read<Stored>(this.#nameOf(topic), {
         from: await this.#at(topic, offset),
         live: false,
@@ -210,6 +210,16 @@ export class MainstemPubSub extends PubSub {
 
   #nameOf(topic: string): string {
     return prefixOf(this.#options, "mastra/") + path`${topic}`
+  }
+
+  // The user who asks is ahead of the store. Mastra ends an observer without an error if the run has no events, so the
+  // history waits for the first one. Mastra reads it before it subscribes and several times after, but one wait suffices.
+  async #findEvents(topic: string): Promise<unknown> {
+    const name = this.#nameOf(topic)
+    if (!topic.startsWith(runTopic) || this.#subscriptions.has(topic)) return this.#mainstem.info(name)
+    const info = await findStream(this.#mainstem, name)
+    if (info?.nextIndex !== 0) return info
+    return recheck(async () => (await this.#mainstem.info(name))?.nextIndex || undefined, true)
   }
 
   async #store(topic: string, type: string, encode: () => Json, collect = false): Promise<void> {

@@ -111,6 +111,37 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
     })
   }
 
+  for (const [kind, id] of Object.entries({ "any ID": unique, "an ID from newId": newId })) {
+    it(`Mastra: an observer on another server waits for a run that is ahead of the store, with ${kind}`, async () => {
+      setTimes({ arrivalMs: timeout, expectedMs: timeout })
+      const [runId, isStored, isObserved] = [id(), deferred(), deferred()]
+      const held: typeof fetch = async (url, init) => {
+        const isWrite = init?.method === "POST" || (init?.method === "PUT" && (!!init.body || id === newId))
+        if (isWrite) await isStored.promise
+        return fetch(url, init)
+      }
+      async function* model() {
+        yield "a"
+        await isObserved.promise
+        yield "b"
+      }
+      const asker = collect(frameworks.Mastra(connect({ fetch: held }), { leaseSeconds: 60 }).ask(runId, model))
+      await until("the first token", () => asker.values.length)
+
+      // Without a wait, the observer would end after six requests for the stream. The store gets the run after those.
+      let looks = 0
+      const counted: typeof fetch = (url, init) => {
+        if (init?.method === "HEAD" && ++looks > 6) isStored.resolve()
+        return fetch(url, init)
+      }
+      const observer = collect(frameworks.Mastra(connect({ fetch: counted }), { leaseSeconds: 60 }).resume(runId))
+      await Promise.race([until("the observer", () => observer.values.length).catch(() => {}), observer.ended])
+      isStored.resolve()
+      isObserved.resolve()
+      assert.deepEqual([await observer.ended, observer.values, await asker.ended], [undefined, ["a", "b"], undefined])
+    })
+  }
+
   for (const framework of ["resumable-stream", "assistant-ui", "Mastra"] as const) {
     it(`${framework}: another server resumes an answer with a new ID`, async () => {
       const [id, gate, nodes, settings] = [newId(), deferred(), gatedFetch(), { leaseSeconds: 60 }]

@@ -369,6 +369,7 @@ export const frameworks = {
 
 /** Reports whether other servers can find an answer. The other adapters do so unless the ID is from `newId`. */
 export async function isStored(mainstem: Mainstem, framework: string, prefix: string | undefined, id: string) {
+  if (framework === "Mastra") return !!(await mainstem.info(`${prefix ?? "mastra/"}agent.stream.${id}`))?.nextIndex
   if (framework === "AI SDK") return !!(await createChats(mainstem, { prefix: prefix ?? "chats/" }).lastAnswer(id))
   return (
     framework !== "TanStack AI" || (await mainstemStream(mainstem, { runId: id }, { prefix }).snapshot()).length > 0
