@@ -4,6 +4,7 @@ import { describe, it } from "node:test"
 import type { UIMessage, UIMessageChunk } from "ai"
 import routes from "../../../chat-routes.json" with { type: "json" }
 import { type ChatsOptions, createChats } from "../../src/adapters/ai-sdk.ts"
+import { path } from "../../src/index.ts"
 import { setTimes } from "../times.ts"
 import { connect } from "./cluster.ts"
 import { question } from "./pages.ts"
@@ -90,6 +91,21 @@ describe("the specification of the routes", { concurrency: 8, timeout }, () => {
       assert.ok(text.includes(one.says ?? ""), text)
     })
   }
+
+  it("names the account of its folder, and accepts it", async () => {
+    const chats = createChats(mainstem, { prefix: path`users/${routes.account.user}/chats/` })
+    for (const url of [`${api}?mainstem-account=`, `${api}/c/stream?after=&mainstem-account=`]) {
+      const view = (await (await chats.handle(new Request(url), finish)).json()) as { account: string }
+      assert.equal(view.account, routes.account.is)
+      assert.equal((await chats.handle(new Request(url + view.account), finish)).status, 200)
+    }
+  })
+
+  it("refuses the message of another account in a route that has parsed the body", async () => {
+    const { chats } = await prepare({})
+    const response = await chats.answer({ ...question("c", "q"), mainstem: { account: "other" } }, finish)
+    assert.deepEqual([response.status, (await chats.list()).chats], [403, []])
+  })
 
   it("gives each ID its own chat", async () => {
     const { chats, end } = await prepare({})

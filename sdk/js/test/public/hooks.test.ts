@@ -119,6 +119,27 @@ for (const change of ["with the same chat", "with another chat", "after a reload
   })
 }
 
+it("useSharedChat keeps to its user if another tab changes the cookie", { timeout }, async (t) => {
+  const { mount, useSharedChat } = await load()
+  const tab = Object.assign(await openTab(), { isOnline: true })
+  const ada = { id: tab.id, user: "ada", fetch: tab.fetch, storage: memory() }
+  const page = mount(useSharedChat, ada)
+  t.after(page.unmount)
+  await until("the history", () => page.result.messages.length)
+
+  tab.cookie = "bob"
+  assert.equal(await page.result.setMetadata({ pin: true }), false)
+  page.render({ ...ada, id: unique() })
+  assert.equal(await page.result.send({ text: "draft" }), false)
+  assert.match(page.result.failed[0]!.error.message, /^Another user has signed in/)
+  assert.deepEqual((await tab.servers.bob.chats.list()).chats, [])
+
+  tab.cookie = "ada"
+  assert.equal(await page.result.failed[0]!.retry(), true)
+  await until("the answer", () => summary(page.result.messages).join() === "draft,re draft")
+  await tab.servers.ada.idle()
+})
+
 it("useChatList gives the next user of a tab nothing of the previous one", { timeout }, async (t) => {
   const { mount, useChatList } = await load()
   const tab = await openTab()

@@ -9,8 +9,9 @@ import { backoffMs, times } from "../../times.ts"
 import { bytesOf, fileParameter, hashOf, partOf } from "../format/file-parts.ts"
 import { Expander } from "../format/known.ts"
 import { isAttempt } from "../format/records.ts"
-import { reasonHeader } from "../format/refusals.ts"
+import { accountParameter, reasonHeader } from "../format/refusals.ts"
 import type { SharedChatOptions } from "./interface.ts"
+import type { Account } from "./tab.ts"
 
 /** Sends a request to one route, with the headers and credentials of the tab. */
 export type Send = (query: Record<string, string>, init?: RequestInit) => Promise<Response>
@@ -46,13 +47,14 @@ function withQuery(url: string, query: Record<string, string>): string {
 }
 
 /** Returns the requests to a URL. They throw unless they succeed. */
-export function routeOf(url: string, options: Options): Send {
+export function routeOf(url: string, options: Options, account: Account | undefined): Send {
   return checked(async (query, init = {}) => {
     const { credentials, headers: given, fetch: send = fetch } = options
     const headers = new Headers(typeof given === "function" ? await given() : given)
     if (typeof init.body === "string") headers.set("Content-Type", "application/json")
     new Headers(init.headers).forEach((value, name) => headers.set(name, value))
-    return send(withQuery(url, query), { ...init, headers: Object.fromEntries(headers), credentials })
+    const named = account?.id ? { ...query, [accountParameter]: account.id } : query
+    return send(withQuery(url, named), { ...init, headers: Object.fromEntries(headers), credentials })
   })
 }
 

@@ -2,7 +2,7 @@
 import type { ListedChat } from "../format/views.ts"
 import { change, Outage, routeOf, type Send, urlOf } from "./backend.ts"
 import { Poller } from "./polling.ts"
-import { abandon, setUser, userOf } from "./tab.ts"
+import { abandon, accountOf, setUser, userOf } from "./tab.ts"
 
 /** The options of `useChatList` and `ChatList`. */
 export interface ChatListOptions {
@@ -85,8 +85,10 @@ export class ChatList {
     const send: typeof fetch = (url, init) =>
       (options.fetch ?? fetch)(url, { ...init, headers: new Headers(init?.headers) })
     this.#api = options.api
-    this.#send = routeOf(urlOf(options), { ...options, fetch: send })
+    const account = accountOf(this.#user, urlOf(options))
+    this.#send = routeOf(urlOf(options), { ...options, fetch: send }, account)
     this.#poller = new Poller({
+      account,
       // One request covers all pages that are shown, so a chat that moves is neither missing nor doubled.
       request: (query, signal) => this.#send({ ...query, limit: `${this.#pages * (options.limit ?? 50)}` }, { signal }),
       onResponse: (response) => this.#apply(response),

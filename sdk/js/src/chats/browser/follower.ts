@@ -7,6 +7,7 @@ import { recordsOf, recordsOfRun, type Send } from "./backend.ts"
 import { LiveMessage } from "./live-message.ts"
 import { type Need, Poller } from "./polling.ts"
 import { nothingStored, type PageResponse, type Stored, withChanges, withMessage, withOlder } from "./snapshot.ts"
+import type { Account } from "./tab.ts"
 
 // A tab needs time for each part to show a change. A longer message therefore shows the events of one read together.
 const shortMessageParts = 64
@@ -48,10 +49,11 @@ export class Follower {
   readonly #requested = new Map<string, LiveAnswer>()
   #last: LiveAnswer | undefined
 
-  constructor(send: Send, owner: Owner) {
+  constructor(send: Send, account: Account | undefined, owner: Owner) {
     this.#send = send
     this.#owner = owner
     this.#poller = new Poller({
+      account,
       request: (query, signal) => send(query, { signal }),
       onResponse: (response) => this.#apply(response),
       onError: this.setError,

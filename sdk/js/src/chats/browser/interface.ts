@@ -16,8 +16,8 @@ export interface SharedChatOptions<M extends UIMessage = UIMessage> {
    */
   id: string
   /**
-   * The ID of the signed-in user. It keeps the messages of one user from the
-   * [next user of the same tab](chat-behaviour.md#a-change-of-user), and is not sent to the server. Pass `null`
+   * The ID of the signed-in user. It keeps the chats of one user from the
+   * [next user of the same browser](chat-behaviour.md#a-change-of-user), and is not sent to the server. Pass `null`
    * only if your application has no login.
    */
   user: string | null

@@ -18,7 +18,7 @@ import type { NewQuestion, PendingAction, SharedChatActions, SharedChatOptions, 
 import { type Action, Outbox } from "./outbox.ts"
 import { isHidden, type Need } from "./polling.ts"
 import { isEqual, isIncomplete, nothingStored, type Stored } from "./snapshot.ts"
-import { hasOtherUser, type Owner, owners, userOf } from "./tab.ts"
+import { accountOf, hasOtherUser, type Owner, owners, userOf } from "./tab.ts"
 import { asJson, BrowserTools } from "./tools.ts"
 
 type Actions<M extends UIMessage> = SharedChatActions<M>
@@ -59,8 +59,9 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
     this.user = userOf(options)
     this.url = urlOf(options, options.id)
     this.tab = storageOf(options.storage) ?? (typeof document === "undefined" ? undefined : document)
-    this.#send = routeOf(this.url, this.#options)
-    this.#follower = new Follower(this.#send, {
+    const account = accountOf(this.user, urlOf(options), this.tab)
+    this.#send = routeOf(this.url, this.#options, account)
+    this.#follower = new Follower(this.#send, account, {
       onChange: (isToken) => (isToken ? this.#updateToken() : this.#update()),
       onEvent: (answerId, event) => {
         const isOwn = this.#outbox.answerIds.has(answerId)
@@ -69,7 +70,7 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
           queueMicrotask(() => this.#options.onData?.(event))
       },
     })
-    this.#outbox = new Outbox(this.#options, this.#follower, this.#update)
+    this.#outbox = new Outbox(this.#options, account, this.#follower, this.#update)
     this.#tools = new BrowserTools(this.#send, newId(), {
       toolOf: (call) =>
         this.#handles().find(({ tools = {} }) => Object.hasOwn(tools, nameOf(call)))?.tools?.[nameOf(call)],

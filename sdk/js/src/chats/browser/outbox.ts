@@ -36,6 +36,7 @@ import {
 import type { Follower, LiveAnswer } from "./follower.ts"
 import type { SharedChatOptions } from "./interface.ts"
 import { type Stored, withMessage } from "./snapshot.ts"
+import type { Account } from "./tab.ts"
 
 export type ActionState =
   /** Results wait for the end of their answer and the responses to its other calls, metadata for the first message. */
@@ -81,6 +82,7 @@ export class Outbox {
   /** The options of the action that has requested the last of these answers. */
   askedWith: SharedChatOptions | undefined
   readonly #options: SharedChatOptions
+  readonly #account: Account | undefined
   readonly #follower: Follower
   readonly #onChange: () => void
   readonly #saved: SavedActions
@@ -91,8 +93,9 @@ export class Outbox {
   // How often an answer has continued since its user has last acted. Each round is a request, so no server counts them.
   #rounds = { messageId: "", count: 0 }
 
-  constructor(options: SharedChatOptions, follower: Follower, onChange: () => void) {
+  constructor(options: SharedChatOptions, account: Account | undefined, follower: Follower, onChange: () => void) {
     this.#options = options
+    this.#account = account
     this.#follower = follower
     this.#onChange = onChange
     this.#saved = new SavedActions(urlOf(options, options.id), options)
@@ -296,7 +299,7 @@ export class Outbox {
   async #request(action: Action, signal: AbortSignal): Promise<void> {
     const { change } = action.saved
     if (isAsk(change)) return this.#ask(action, change, signal)
-    const send = routeOfAction(action, signal, this.#options.id)
+    const send = routeOfAction(action, signal, this.#options.id, this.#account)
     if (change.type === "stop") await Promise.all(change.answerIds.map((answer) => stopAnswer(send, answer)))
     else if (change.type === "version") await sendChange(send, {}, "PATCH", { branch: change.branch })
     else await sendChange(send, {}, "PATCH", { metadata: change.values, messageId: change.messageId })
@@ -305,7 +308,7 @@ export class Outbox {
 
   async #ask(action: Action, change: Ask, signal: AbortSignal): Promise<void> {
     const { saved, options } = action
-    const send = routeOfAction(action, signal, this.#options.id)
+    const send = routeOfAction(action, signal, this.#options.id, this.#account)
     this.askedWith = options
     if (await this.#hasArrived(action)) return void this.answerIds.add(saved.answerId)
     const continues = change.type === "continue" || undefined
@@ -324,7 +327,7 @@ export class Outbox {
       messageId: change.type === "send" ? undefined : change.messageId,
       // A continuation replaces no message.
       seen: continues ? [] : saved.seen,
-      mainstem: { answerId: saved.answerId, continues },
+      mainstem: { answerId: saved.answerId, continues, account: this.#account?.id },
     }
     // The action can have left the outbox during an upload.
     signal.throwIfAborted()
@@ -442,16 +445,16 @@ export class Outbox {
 }
 
 // The user can change between two requests of an action, and while a function computes the headers.
-function routeOfAction({ login }: Action, signal: AbortSignal, chatId?: string): Send {
+function routeOfAction({ login }: Action, signal: AbortSignal, chatId?: string, account?: Account): Send {
   const unlessEnded: typeof fetch = (url, init) => {
     signal.throwIfAborted()
     return (login.fetch ?? fetch)(url, init)
   }
   return (query, init) => {
     const { headers, credentials } = login
-    // A POST says with its `answerId` that it is repeated.
+    // A POST has its account in its body, and says with its `answerId` that it is repeated.
     const marked = chatId === undefined ? query : { ...query, [retryParameter]: "" }
-    return routeOf(urlOf(login, chatId), { headers, credentials, fetch: unlessEnded })(marked, init)
+    return routeOf(urlOf(login, chatId), { headers, credentials, fetch: unlessEnded }, account)(marked, init)
   }
 }
 

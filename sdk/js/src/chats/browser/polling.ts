@@ -1,16 +1,20 @@
 // The requests with which a tab follows a chat or the list. Each gets what has changed since the last response.
 import { childOf, sleep } from "../../streams.ts"
 import { times } from "../../times.ts"
+import { accountParameter, userChangedText } from "../format/refusals.ts"
 import { pause } from "./backend.ts"
+import type { Account } from "./tab.ts"
 
 /** A browser has few connections to a host, so a hidden tab uses none unless it has work to finish. */
 export type Need = "never" | "visible" | "always"
 
 interface Positioned {
   position: string
+  account?: string
 }
 
 interface Subject<V> {
+  account: Account | undefined
   request: (query: Record<string, string>, signal: AbortSignal) => Promise<Response>
   /** Gets each response, which is `undefined` if nothing has changed. It returns `false` to request the whole. */
   onResponse: (view: V | undefined) => boolean
@@ -28,6 +32,7 @@ export class Poller<V extends Positioned> {
   // Ends a request that waits for a change.
   #wait: AbortController | undefined
   #position = ""
+  #hasResponse = false
   // The callers of `refresh`.
   readonly #callers: (() => void)[] = []
 
@@ -62,7 +67,9 @@ export class Poller<V extends Positioned> {
   }
 
   readonly #update = (): void => {
-    if (this.#need === "never" || (this.#need === "visible" && isHidden())) return this.#endRound?.abort()
+    // A tab that opens in the background must learn its account before another user signs in.
+    const mayRest = this.#hasResponse || !this.#lacksAccount()
+    if (this.#need === "never" || (this.#need === "visible" && isHidden() && mayRest)) return this.#endRound?.abort()
     if (!this.#round.aborted) return
     this.#endRound = new AbortController()
     this.#round = this.#endRound.signal
@@ -79,11 +86,13 @@ export class Poller<V extends Positioned> {
         if (!response) continue
         const view = await this.#viewOf(response)
         if (signal.aborted) return
+        this.#noteAccount(view?.account)
         if (view) this.#position = view.position
         isBehind = false
         failures = 0
         if (!this.#subject.onResponse(view)) return this.reset()
         for (const resolve of this.#callers.splice(0, callers)) resolve()
+        this.#update()
       } catch (error) {
         if (signal.aborted) return
         isBehind = true
@@ -116,7 +125,22 @@ export class Poller<V extends Positioned> {
   }
 
   #request(signal: AbortSignal, waits: boolean): Promise<Response> {
-    return this.#subject.request({ after: this.#position, ...(!waits && { wait: "0" }), changes: "1" }, signal)
+    const query = { after: this.#position, ...(!waits && { wait: "0" }), changes: "1" }
+    return this.#subject.request(this.#lacksAccount() ? { ...query, [accountParameter]: "" } : query, signal)
+  }
+
+  #lacksAccount(): boolean {
+    const { account } = this.#subject
+    return !!account && !account.id
+  }
+
+  // The first requests of a tab are on their way together, so their responses can be those of different users.
+  #noteAccount(id: string | undefined): void {
+    const { account } = this.#subject
+    this.#hasResponse = true
+    if (!account || !id) return
+    account.id ??= id
+    if (account.id !== id) throw new Error(userChangedText)
   }
 
   async #viewOf(response: Response): Promise<V | undefined> {

@@ -19,6 +19,25 @@ export const owners = /* @__PURE__ */ new Set<Owner>()
 // The user of each tab. The chats of a browser share its cookies, whatever their storage is.
 const users = /* @__PURE__ */ new WeakMap<object, string | undefined>()
 
+/** The account that the server has named in its first response. Each later request repeats it. */
+export interface Account {
+  id: string | undefined
+}
+
+// The accounts of each tab, by user and route. A chat that the tab opens later must not accept the next user's account.
+const accounts = /* @__PURE__ */ new WeakMap<object, Map<string, Account>>()
+
+/** Returns the account that the chats and lists of a tab share. Without a login, there is none. */
+export function accountOf(user: string | undefined, api: string, tab?: object): Account | undefined {
+  if (user === undefined) return undefined
+  const key = (typeof document === "undefined" ? tab : document) ?? {}
+  const ofTab = accounts.get(key) ?? new Map<string, Account>()
+  const name = JSON.stringify([user, api])
+  const account = ofTab.get(name) ?? { id: undefined }
+  accounts.set(key, ofTab.set(name, account))
+  return account
+}
+
 /** Returns the option `user`. If it could be forgotten, the next user of a tab would send the last one's messages. */
 export function userOf(options: { user: string | null } | undefined): string | undefined {
   const user = options?.user

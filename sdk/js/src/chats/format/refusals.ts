@@ -5,10 +5,15 @@ export const reasonHeader = "Mainstem-Reason"
 /** With this parameter, the sender of a request says that it repeats the request after status 503. */
 export const retryParameter = "mainstem-retry"
 
+/** With this parameter, a tab names the account for which it was opened. routes/accounts.ts checks it. */
+export const accountParameter = "mainstem-account"
+export const userChangedText = "Another user has signed in since this page was opened. Reload the page."
+
 /** The status of each reason. */
 export const statuses = {
   INVALID_REQUEST: 400,
   ID_TOO_LONG: 400,
+  USER_CHANGED: 403,
   NO_ROUTE: 404,
   CHAT_NOT_FOUND: 404,
   FILE_NOT_FOUND: 404,

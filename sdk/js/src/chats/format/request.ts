@@ -16,9 +16,11 @@ export interface ChatRequest<M extends UIMessage = UIMessage> {
   seen?: string[] | undefined
   /**
    * `answerId` lets a browser [repeat its request](chat-routes.md#repeat-a-request), and `continues`
-   * [continues the last answer](chat-behaviour.md#continuing-an-incomplete-answer).
+   * [continues the last answer](chat-behaviour.md#continuing-an-incomplete-answer). `account` names
+   * [the user for whom the page was opened](chat-routes.md#stay-with-one-user).
    */
-  mainstem?: { answerId?: string | undefined; continues?: boolean | undefined } | undefined
+  mainstem?:
+    { answerId?: string | undefined; continues?: boolean | undefined; account?: string | undefined } | undefined
 }
 
 /** The body of a request, with the fields that the application has added in the browser. */

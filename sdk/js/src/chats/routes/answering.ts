@@ -11,6 +11,7 @@ import type { Attempt, FirstAttempts } from "../run/attempt-interface.ts"
 import type { Generate } from "../run/model-call.ts"
 import { Run } from "../run/run.ts"
 import { Polls } from "../store/polls.ts"
+import { refusalOfAccount } from "./accounts.ts"
 import { refuse } from "./errors.ts"
 import { forAsker } from "./joining.ts"
 import { unlessDown } from "./outages.ts"
@@ -73,6 +74,8 @@ export async function answer(
 ): Promise<Response> {
   const start = async () => responseToSender(scope, await startRun(scope, body, answerer, more), answerer)
   const { id, mainstem } = (body ?? {}) as Partial<ChatRequest>
+  const refusal = mainstem?.account && (await refusalOfAccount(scope.prefix, mainstem.account))
+  if (refusal) return refusal
   return mainstem?.answerId && id ? unlessDown(scope.chat(id), start()) : start()
 }
 

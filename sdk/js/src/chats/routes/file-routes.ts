@@ -8,6 +8,7 @@ import { valuesOf } from "../../streams.ts"
 import { fileParameter, filesOf, showFiles } from "../format/file-parts.ts"
 import { checkText } from "../format/input/charsets.ts"
 import { defaults } from "../format/options.ts"
+import { accountParameter } from "../format/refusals.ts"
 import type { Chat } from "../store/chat.ts"
 import { binaryType, charsetOf, type FileInfo, type Files, mediaTypeOf, uploadSeconds } from "../store/files.ts"
 import { refuse, responseOfError, wrongMethod } from "./errors.ts"
@@ -61,7 +62,7 @@ export function withFileUrl<R>(record: R, request: Request): R {
 /** Returns the URL `API/ID/stream` of a request, as its tab needs it. */
 export function streamUrlOf(request: Request): string {
   const url = new URL(request.url)
-  for (const name of ["after", "before", "wait", "answer", "from"]) url.searchParams.delete(name)
+  for (const name of ["after", "before", "wait", "answer", "from", accountParameter]) url.searchParams.delete(name)
   // Behind a proxy, the host can be an inner one. Only a web page of another origin needs it, and sends Origin.
   return (request.headers.has("Origin") ? url.origin : "") + url.pathname + url.search
 }

@@ -13,6 +13,7 @@ import type { Chat } from "../store/chat.ts"
 import { continuedBy, readPage } from "../store/history.ts"
 import { waitMsOf } from "../store/listing.ts"
 import { Polls } from "../store/polls.ts"
+import { withAccount } from "./accounts.ts"
 import { refuse } from "./errors.ts"
 import { streamUrlOf, withFileUrl, withFileUrls } from "./file-routes.ts"
 import { chunksOf, withOutcome } from "./joining.ts"
@@ -99,7 +100,7 @@ export async function responseOfChanges(chat: Chat, after: string, request: Requ
   // A request that does not wait must see each earlier change, so it cannot join a read that has begun.
   const key = JSON.stringify(["read", chat.logName, after, wantsChanges, bytes])
   const view = await (waits ? Polls.of(chat.mainstem).share(key, request.signal, read) : read())
-  return responseOfView(view && withFileUrls(view, request))
+  return responseOfView(await withAccount(view && withFileUrls(view, request), chat.prefix, query))
 }
 
 async function waitForChange(chat: Chat, offset: string | undefined, ms: number, signal: AbortSignal): Promise<void> {

@@ -6,6 +6,7 @@ import { ConflictError, InvalidRequestError } from "../../errors.ts"
 import { textWithin } from "../../streams.ts"
 import { isFields } from "../format/fields.ts"
 import { defaults, type Overlap } from "../format/options.ts"
+import { accountParameter } from "../format/refusals.ts"
 import type { ChatBody } from "../format/request.ts"
 import { checkContainers, checkMessageSize } from "../format/sizes.ts"
 import { parseObject } from "../log/metadata.ts"
@@ -13,6 +14,7 @@ import type { Chat } from "../store/chat.ts"
 import { claim } from "../store/claims.ts"
 import { describe, openBranch } from "../store/history.ts"
 import { waitMsOf } from "../store/listing.ts"
+import { refusalOfAccount, withAccount } from "./accounts.ts"
 import { answer, type Answerer } from "./answering.ts"
 import { refuse, responseOfError, responseOfMistake, wrongMethod } from "./errors.ts"
 import { asksForFile, serveFile } from "./file-routes.ts"
@@ -143,10 +145,14 @@ export function serveList(served: Served, request: Request): Promise<Response> {
   return promptly(served.scope, undefined, request, () => routeList(served, request))
 }
 
-// Gives a request that its sender repeats a quick 503 during an outage. Each other request waits for the nodes.
+// Refuses the page of another user. During an outage, it gives a request that its sender repeats a quick 503. Each other
+// request waits for the nodes.
 async function promptly(scope: ChatScope, id: string | undefined, request: Request, route: () => Promise<Response>) {
   const { mainstem, options, prefix } = scope
   const query = new URL(request.url).searchParams
+  const account = query.get(accountParameter)
+  const ofAccount = account && (await refusalOfAccount(prefix, account))
+  if (ofAccount) return ofAccount
   const isPoll = request.method === "GET" && query.has("after")
   if (!isPoll && !isRepeated(request)) return route()
   let store, waitMs
@@ -185,7 +191,8 @@ async function routeList({ scope, methods }: Served, request: Request): Promise<
     if (method === "PATCH") return await scope.withHistory(patchListed)(id, request)
     if (method !== "GET") return wrongMethod("GET, PATCH, DELETE")
     const more = { before: query.get("before"), limit: query.has("limit") ? Number(query.get("limit")) : undefined }
-    return responseOfView(await guarded(scope.options, () => scope.listing(more).poll(query, signal))())
+    const view = await guarded(scope.options, () => scope.listing(more).poll(query, signal))()
+    return responseOfView(await withAccount(view, scope.prefix, query))
   } catch (error) {
     return responseOfMistake(error)
   }
@@ -213,7 +220,7 @@ async function ask<M extends UIMessage>(scope: ChatScope, text: string, answerer
   }
   // `check` gets only valid requests.
   checkMessageSize(requestOf(body, scope.options).messages.at(-1)!, scope.options)
-  const refused = await check?.(body)
+  const refused = (await refusalOfAccount(scope.prefix, body.mainstem?.account)) ?? (await check?.(body))
   if (refused != null) return refused
   const overlap = typeof chosen === "function" ? chosen(body) : chosen
   const data: unknown =

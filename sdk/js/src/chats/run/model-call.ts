@@ -138,7 +138,12 @@ export async function callModel(generate: Generate, parts: Parts): Promise<Pulle
       const source = parts.late.follow(pullerOf(isOfFramework ? chunksOf(answer, onError) : answer))
       const extract = (chunk: UIMessageChunk) => recording.waitFor(chat.files.extract(chunk))
       const chunks = withStart(turn.storesFiles ? withoutFiles(source, extract, isCurrent) : source)
-      return { ...chunks, isOfFramework, runsAhead: isOfFramework || "getReader" in answer, runsTools: runsTools(answer) }
+      return {
+        ...chunks,
+        isOfFramework,
+        runsAhead: isOfFramework || "getReader" in answer,
+        runsTools: runsTools(answer),
+      }
     },
   }
   const source = attempt ? await attempt.answer(call) : (await call.load()) && (await call.start())

@@ -28,7 +28,7 @@ from werkzeug.serving import make_server
 from workers import Worker
 from yarl import URL
 
-from mainstem import Chats, Mainstem, Runs, blocking
+from mainstem import Chats, Mainstem, Runs, blocking, path
 
 import times
 from cluster import ROOT, Cluster
@@ -203,6 +203,31 @@ async def test_cases(backend: Backend) -> None:
 
     await asyncio.gather(*(check(name, case) for name, case in CASES.items()))
     assert not wrong, json.dumps(wrong, indent=1)
+
+
+@pytest.mark.parametrize("backend", ["fastapi"], indirect=True)
+async def test_names_the_account_of_its_folder_and_accepts_it(backend: Backend) -> None:
+    chats, account = backend.chats[False], ROUTES["account"]["is"]
+    folder = path("users/{}/chats/", ROUTES["account"]["user"])
+
+    async def get(name: str, url: str, given: str) -> tuple[int, str | None]:
+        query = f"after=&mainstem-account={given}".encode()
+        scope = {"type": "http", "method": "GET", "path": url, "query_string": query, "headers": []}
+        request = Request(scope | {"path_params": {"id": "c"}}, asyncio.Queue[Any]().get)
+        response = await (chats.serve if url.endswith("stream") else chats.serve_list)(name, request)
+        return response.status_code, json.loads(response.body).get("account") if response.status_code == 200 else None
+
+    for name, url in (folder, "/api"), (folder, "/api/c/stream"), (f"{folder}c", "/api/c/stream"):
+        results = [await get(name, url, given) for given in ("", account, "other")]
+        assert results == [(200, account), (200, None), (403, None)], (name, url)
+    # Each chat has its own folder here, so the folder does not stand for the user.
+    assert await get(f"{folder}c/chat", "/api/c/stream", "other") == (200, None)
+
+    async def model(_: object) -> AsyncIterator[str]:
+        yield "a"
+
+    refused = await chats.answer(f"{folder}c", ROUTES["ask"] | {"mainstem": {"account": "other"}}, model)
+    assert refused.status_code == 403
 
 
 async def test_each_id_has_its_own_chat(backend: Backend) -> None:

@@ -6,6 +6,7 @@ from typing import Literal
 STATUSES = {
     "INVALID_REQUEST": 400,
     "ID_TOO_LONG": 400,
+    "USER_CHANGED": 403,
     "CHAT_NOT_FOUND": 404,
     "FILE_NOT_FOUND": 404,
     "ANSWER_NOT_FOUND": 404,

@@ -12,6 +12,7 @@ from ..store.chat import Chat
 from ..store.files import BINARY_TYPE, FileInfo
 from ..store.logger import logger
 from ..store.run_streams import lacks_room
+from .accounts import ACCOUNT_PARAMETER
 from .errors import refuse, wrong_method
 from .responses import Headers, Reply, Request, header, json_reply
 
@@ -67,7 +68,7 @@ def with_file_url(record: Any, request: Request) -> Any:
 
 
 def _stream_url_of(request: Request) -> str:
-    own = "after", "before", "wait", "answer", "from"
+    own = "after", "before", "wait", "answer", "from", ACCOUNT_PARAMETER
     query = urlencode({name: value for name, value in request.query.items() if name not in own})
     # Behind a proxy, the host can be an inner one. Only a web page of another origin needs it, and sends Origin.
     host = header(request.headers, b"host") if header(request.headers, b"origin") else ""

@@ -18,6 +18,7 @@ from ..format.request import ChatRequest, message_of
 from ..format.sizes import check_containers, check_message_size
 from ..run.declared import DeclaredFormat
 from . import ag_ui
+from .accounts import check_body
 from .naming import id_in_body, is_folder, name_in
 from .responses import Request, header
 
@@ -32,7 +33,9 @@ async def chat_and_question(name: str, argument: object, options: Options) -> tu
         check_containers(posted, options.max_body_bytes)
     value = _plain(posted)
     is_posted = isinstance(posted, bytes) or isinstance(value, dict)
-    return name_in(name, id_in_body(value)) if is_folder(name) and is_posted else name, value
+    chat = name_in(name, id_in_body(value)) if is_folder(name) and is_posted else name
+    check_body(chat, value)
+    return chat, value
 
 
 def request_of(value: object, format: DeclaredFormat, options: Options) -> ChatRequest:

@@ -23,6 +23,7 @@ from ..store.history import before_run, read_page
 from ..store.polls import Polls, Watch
 from ..store.run_streams import is_removed, stated_outcome
 from . import shutdown, sse
+from .accounts import with_account
 from .errors import UNAVAILABLE, refuse
 from .file_routes import with_file_urls
 from .joining import chunks_of_message
@@ -253,7 +254,7 @@ async def page_or_changes(chat: Chat, request: Request) -> Reply:
     else:
         # A request that does not wait must see each earlier change, so it cannot join a read that has begun.
         view = await read()
-    return json_reply(with_file_urls(view, request)) if view else Reply(204)
+    return json_reply(with_account(with_file_urls(view, request), chat.name, request)) if view else Reply(204)
 
 
 async def _wait_for_change(chat: Chat, offset: str | None, seconds: float) -> None:

@@ -27,6 +27,7 @@ from ..store.history import open_branch
 from ..store.listing import Lister
 from ..store.polls import Polls, Watch
 from . import resume
+from .accounts import check_query, with_account
 from .ag_ui import is_ag_ui
 from .errors import refuse, reply_to_error, wrong_method
 from .file_routes import serve_file, with_file_url
@@ -45,6 +46,7 @@ _MARK_LENGTH = 6
 async def serve(chat: Chat, request: Request, runs: LocalRuns) -> Reply:
     """Responds to a request at `API/ID/stream`. A failure of the store becomes a status."""
     try:
+        check_query(chat.name, request)
         reply = await _serve(chat, request, runs)
     except MainstemError as error:
         reply = reply_to_error(error, request.path)
@@ -56,6 +58,7 @@ async def serve(chat: Chat, request: Request, runs: LocalRuns) -> Reply:
 async def serve_list(mainstem: Mainstem, options: Options, folder: str, request: Request, runs: LocalRuns) -> Reply:
     """Responds to a request at `API` that has no user message. A failure of the store becomes a status."""
     try:
+        check_query(folder, request)
         if request.method == "GET":
             return await resume.poll(_list(mainstem, options, folder, request), request)
         if request.method not in ("PATCH", "DELETE"):
@@ -142,7 +145,7 @@ async def _list(mainstem: Mainstem, options: Options, folder: str, request: Requ
     page = await (Polls.of(mainstem).wait(watch, options, seconds) if after and seconds else check())
     if not page:
         return Reply(204)
-    view = _view_of(page)
+    view = with_account(_view_of(page), folder, request)
     return json_reply(_with_indexes(view, page.chats, marks) if request.query.get("changes") == "1" else view)
 
 
