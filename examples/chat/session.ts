@@ -5,3 +5,6 @@ export interface Session {
   model: string | null
   canRestart: boolean
 }
+
+/** In this header, a page names the `user` of the session that it shows. */
+export const userHeader = "Page-User"

@@ -284,6 +284,9 @@ await click(tab, "Previous version")
 await expectChat([ada, tab], ["edited", "b1"])
 await expectVersions([ada, tab], ["2 of 2", "1 of 2"])
 await click(ada, "Remove")
+await see(ada, "Remove all 2 versions of this message?")
+await checkAccessibility(ada)
+await click(ada, "Remove all versions")
 await expectChat([ada, tab], ["edited"])
 await click(ada, "Previous version")
 for (const page of [ada, tab]) await see(page, "Sent")
@@ -370,6 +373,119 @@ await ada.goto(kept.url)
 await expectAnswer([ada], "six")
 console.log("outages and deletions work")
 
+// The page loses nothing that a user has typed. A double click on Send does not stop the answer.
+const carols = await browser.newContext({ viewport: desktop })
+const carol = await openTab(carols, second)
+await signIn(carol, "Carol", "password of Carol")
+const input = (page) => page.getByLabel("Message", { exact: true })
+async function reply(page, text, texts) {
+  const call = await nextCall()
+  call.say(text)
+  call.finish()
+  await expectChat([page], [...texts, text])
+  await page.locator(".answer[aria-busy=true]").waitFor({ state: "detached" })
+}
+const stops = []
+carol.on("request", (request) => request.method() === "DELETE" && stops.push(request.url()))
+await input(carol).fill("c1")
+await carol.getByRole("button", { name: "Send" }).click()
+await carol.getByRole("button", { name: "Stop" }).waitFor()
+await carol.mouse.down({ clickCount: 2 })
+await carol.mouse.up({ clickCount: 2 })
+await reply(carol, "d1", ["c1"])
+assert.deepEqual(stops, [])
+
+// An edit leaves the draft and its file alone, whether it is cancelled or sent.
+await input(carol).fill("my draft")
+await attach(carol, fileOf("notes.txt", "text/plain", "x"))
+await click(carol, "Edit")
+assert.equal(await input(carol).inputValue(), "c1")
+await click(carol, "Cancel")
+assert.equal(await input(carol).inputValue(), "my draft")
+await click(carol, "Edit")
+await ask(carol, "c2")
+await reply(carol, "d2", ["c2"])
+assert.equal(await input(carol).inputValue(), "my draft")
+await click(carol, "Remove notes.txt")
+
+// Remove asks first, and says what else would be lost.
+await carol.getByRole("button", { name: "Remove", exact: true }).first().click()
+await see(carol, "You also lose the conversations that follow the other versions.")
+await click(carol, "Cancel")
+await click(carol, "Previous version")
+await expectChat([carol], ["c1", "d1"])
+
+// An edit whose message has left the view becomes a new message.
+await ask(carol, "c3")
+await reply(carol, "d3", ["c1", "d1", "c3"])
+await click(carol, "Edit")
+await input(carol).fill("c3, improved")
+await click(carol, "Next version")
+await see(carol, "The message that you are editing is no longer shown.")
+await click(carol, "Send")
+await reply(carol, "d4", ["c2", "d2", "c3, improved"])
+
+// The text of a message with an oversized file returns to the draft.
+await attach(carol, fileOf("film.mp4", "video/mp4", Buffer.alloc(11 << 20)))
+await ask(carol, "a long text")
+await carol.locator(".failure").waitFor()
+await input(carol).fill("typed since")
+await click(carol, "Rewrite")
+assert.equal(await input(carol).inputValue(), "typed since\n\na long text")
+await click(carol, "Send")
+await reply(carol, "d5", ["c2", "d2", "c3, improved", "d4", "typed since\n\na long text"])
+assert.equal(await carol.locator(".failure").count(), 0)
+console.log("typed text is kept")
+
+// Carol signs out and Dan signs in, while her other tabs are in the background. They have never been shown.
+async function openHidden() {
+  const page = await carols.newPage()
+  page.setDefaultTimeout(180_000)
+  await page.addInitScript(() => Object.defineProperty(document, "hidden", { value: true, configurable: true }))
+  await page.goto(carol.url())
+  await Promise.all([see(page, "d5"), lists(page, "c1")])
+  return page
+}
+const staleActions = {
+  async "shows the list"(page) {
+    await page.evaluate(() => {
+      Object.defineProperty(document, "hidden", { value: false })
+      document.dispatchEvent(new Event("visibilitychange"))
+    })
+  },
+  "sends a draft": (page) => ask(page, "Secret of Carol"),
+  "opens a new chat": (page) => page.getByRole("link", { name: "New chat" }).click().then(() => staleActions["shows the list"](page)),
+  "deletes a chat": (page) => click(page, "Delete this chat").then(() => click(page, "Delete")),
+  "removes a message": (page) => click(page, "Remove").then(() => click(page, "Remove the message")),
+  "signs out": (page) => click(page, "Sign out"),
+  "deletes the account": (page) => click(page, "Delete my account").then(() => click(page, "Delete everything")),
+}
+const staleTabs = []
+for (const action of Object.values(staleActions)) staleTabs.push([await openHidden(), action])
+const [shared, carolsId] = [carol.url(), (await api(carol, "session")).user]
+await Promise.all([carol.waitForEvent("load"), click(carol, "Sign out")])
+await signIn(carol, "Dan", "password of Dan")
+await see(carol, "No chats yet")
+await carol.goto(shared)
+await ask(carol, "Secret of Dan")
+await reply(carol, "for Dan", ["Secret of Dan"])
+for (const [page, action] of staleTabs) {
+  await action(page)
+  await see(page, "Another user has signed in since this page was opened.")
+  await checkAccessibility(page)
+  await page.close()
+}
+await carol.reload()
+await expectChat([carol], ["Secret of Dan", "for Dan"])
+assert.deepEqual([calls.length, (await names(admin, `users/${carolsId}/`)).length > 0], [0, true])
+for (const name of ["Dan", "Carol"]) {
+  if (name === "Carol") await signIn(carol, name, "password of Carol")
+  await click(carol, "Delete my account")
+  await Promise.all([carol.waitForEvent("load"), click(carol, "Delete everything")])
+}
+await carols.close()
+console.log("a tab stays with its user")
+
 // Bob sees nothing of Ada, also not at the address of her chat.
 const bob = await openTab(bobs, scripted.replace(first, second))
 await signIn(bob, "ada", "a wrong password")
@@ -410,6 +526,7 @@ async function cookieOf(name, password) {
 }
 const headers = { Cookie: await cookieOf("Eve", "password of Eve"), "Content-Type": "application/json" }
 const eve = await (await fetch(`${first}/api/session`, { headers })).json()
+headers["Page-User"] = eve.user
 const evesSession = (await names(admin, `accounts/${headers.Cookie.slice(-128, -64)}/sessions/`))[0]
 const body = JSON.stringify({ id: "late", messages: messages.slice(0, 1) })
 // The late request has passed the login when the second server has read the account.

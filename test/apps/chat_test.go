@@ -38,7 +38,7 @@ func TestChat(t *testing.T) {
 	p := startWithChromium(t, env, "chat.mjs", "http://"+first, "http://"+second, "http://"+node)
 	for _, step := range []string{
 		"the scripted model works", "answers continue and stop", "branches, approvals and overlaps work",
-		"outages and deletions work", "all checks passed",
+		"outages and deletions work", "typed text is kept", "a tab stays with its user", "all checks passed",
 	} {
 		p.waitOutput(t, step)
 	}

@@ -1,5 +1,5 @@
 import type { ListedChat } from "@mainstem/sdk/react"
-import { type SubmitEvent, useRef } from "react"
+import { type SubmitEvent, useEffect, useRef } from "react"
 import { useAction } from "./hooks.ts"
 import { Icon } from "./icon.tsx"
 
@@ -47,5 +47,25 @@ export function DeleteChat({ id, remove }: { id: string; remove: (id: string) =>
         </button>
       </dialog>
     </>
+  )
+}
+
+/** Asks before it removes a message. The arrows below a message are the only way to its other versions. */
+export function RemoveMessage({ versions, remove, onClose }: { versions: number; remove: () => Promise<void>; onClose: () => void }) {
+  const dialog = useRef<HTMLDialogElement>(null)
+  const { run, pending, error } = useAction()
+  useEffect(() => dialog.current?.showModal(), [])
+  return (
+    <dialog ref={dialog} aria-labelledby="remove-title" onClose={onClose}>
+      <h2 id="remove-title">{versions > 1 ? `Remove all ${versions} versions of this message?` : "Remove this message?"}</h2>
+      <p className="muted">
+        {versions > 1 && "You also lose the conversations that follow the other versions. "}You cannot undo it.
+      </p>
+      {error && <p role="alert">{error}</p>}
+      <button onClick={() => dialog.current?.close()}>Cancel</button>
+      <button className="danger" disabled={pending} onClick={() => run(() => remove().then(() => dialog.current?.close()))}>
+        {versions > 1 ? "Remove all versions" : "Remove the message"}
+      </button>
+    </dialog>
   )
 }

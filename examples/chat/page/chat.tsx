@@ -2,8 +2,8 @@ import { type FailedAction, useSharedChat } from "@mainstem/sdk/react"
 import type { UIMessage } from "ai"
 import { useEffect, useRef, useState } from "react"
 import { api, send } from "./api.ts"
-import { Composer, type Draft } from "./composer.tsx"
-import { useAction } from "./hooks.ts"
+import { RemoveMessage } from "./chat-menu.tsx"
+import { Composer, type ComposerHandle, type Draft } from "./composer.tsx"
 import { Message, Versions } from "./message.tsx"
 import { textOf } from "./parts.tsx"
 import { Reconnecting } from "./reconnecting.tsx"
@@ -13,7 +13,11 @@ export function Chat({ id, user }: { id: string; user: string }) {
   const { messages, status, hasOlder, loadOlder, isReconnecting } = chat
   const isAnswering = status === "submitted" || status === "streaming"
   const [editing, setEditing] = useState<UIMessage>()
-  const removal = useAction()
+  // Another version, or another device, can take the message out of the view while the user edits it.
+  const edited = messages.find((message) => message.id === editing?.id)
+  const [removing, setRemoving] = useState<string>()
+  const composer = useRef<ComposerHandle>(null)
+  const stop = isAnswering ? () => void chat.stop() : undefined
   const scroller = useRef<HTMLDivElement>(null)
   const top = useRef<HTMLParagraphElement>(null)
 
@@ -26,7 +30,7 @@ export function Chat({ id, user }: { id: string; user: string }) {
 
   function ask({ text, files, overlap }: Draft) {
     const options = { body: { overlap } }
-    void (editing ? chat.edit(editing.id, { text }, options) : chat.send({ text, files }, options))
+    void (edited ? chat.edit(edited.id, { text }, options) : chat.send({ text, files }, options))
     setEditing(undefined)
     location.hash = id
     scroller.current?.scrollTo(0, 0)
@@ -35,7 +39,6 @@ export function Chat({ id, user }: { id: string; user: string }) {
   function show(message: UIMessage) {
     const [isLast, versions] = [message === messages.at(-1), chat.versions[message.id]]
     const isIncomplete = chat.outcomes[message.id] || chat.endings[message.id]?.finishReason === "length"
-    const remove = () => api("DELETE", `chat/${id}/messages/${encodeURIComponent(message.id)}`)
     return (
       <Message
         key={message.id}
@@ -52,11 +55,11 @@ export function Chat({ id, user }: { id: string; user: string }) {
           <>
             {isLast && isIncomplete && <button onClick={() => void chat.continueAnswer()}>Continue</button>}
             {message.role === "user" ? (
-              <button onClick={() => setEditing(message)}>Edit</button>
+              <button disabled={!!editing} onClick={() => setEditing(message)}>Edit</button>
             ) : (
               <button onClick={() => void chat.regenerate(message.id)}>Regenerate</button>
             )}
-            <button onClick={() => removal.run(remove)}>Remove</button>
+            <button onClick={() => setRemoving(message.id)}>Remove</button>
           </>
         )}
       </Message>
@@ -77,27 +80,43 @@ export function Chat({ id, user }: { id: string; user: string }) {
           {hasOlder && <p className="older muted" ref={top}>Loading older messages…</p>}
           {messages.map(show)}
           {chat.waiting.map((message) => <Message key={message.id} message={message}>Waiting</Message>)}
-          {chat.failed.map((action) => <Failure key={action.id} action={action} />)}
-          {removal.error && <p role="alert">{removal.error}</p>}
+          {chat.failed.map((action) => (
+            <Failure key={action.id} action={action} onRewrite={editing ? undefined : (text) => composer.current?.addText(text)} />
+          ))}
+          {editing && !edited && (
+            <p role="alert">The message that you are editing is no longer shown. Send adds your text as a new message.</p>
+          )}
         </div>
       </div>
-      <Composer
-        key={editing?.id}
-        editing={editing && textOf(editing)}
-        onAsk={ask}
-        onCancel={() => setEditing(undefined)}
-        onStop={isAnswering ? () => void chat.stop() : undefined}
-      />
+      <Composer ref={composer} isHidden={!!editing} onAsk={ask} onStop={stop} />
+      {editing && <Composer editing={textOf(editing)} onAsk={ask} onCancel={() => setEditing(undefined)} onStop={stop} />}
+      {removing !== undefined && (
+        <RemoveMessage
+          versions={chat.versions[removing]?.count ?? 1}
+          remove={() => api("DELETE", `chat/${id}/messages/${encodeURIComponent(removing)}`)}
+          onClose={() => setRemoving(undefined)}
+        />
+      )}
     </>
   )
 }
 
-/** Shows an action that the server has not stored, with its message if it has one. */
-function Failure({ action: { message, error, retry, discard } }: { action: FailedAction }) {
+/**
+ * Shows an action that the server has not stored, with its message if it has one. A repetition does not help against
+ * a file that is too large, so `onRewrite` gives the text back to the user.
+ */
+function Failure({ action, onRewrite }: { action: FailedAction; onRewrite: ((text: string) => void) | undefined }) {
+  const { message, error, retry, discard } = action
+  const text = message && textOf(message)
+  function rewrite() {
+    onRewrite?.(text!)
+    discard()
+  }
   const choice = (
     <>
       <span role="alert">{error.message}</span>
       <button onClick={() => void retry()}>Try again</button>
+      {text && <button disabled={!onRewrite} onClick={rewrite}>Rewrite</button>}
       <button onClick={discard}>Discard</button>
     </>
   )

@@ -1,5 +1,5 @@
 import type { Overlap } from "@mainstem/sdk/ai-sdk"
-import { type SyntheticEvent, useRef, useState } from "react"
+import { type MouseEvent, type Ref, type SyntheticEvent, useImperativeHandle, useRef, useState } from "react"
 import { Icon } from "./icon.tsx"
 
 export interface Draft {
@@ -9,20 +9,29 @@ export interface Draft {
   overlap: Overlap
 }
 
+export interface ComposerHandle {
+  /** Adds a text after the one that the user has typed. */
+  addText: (text: string) => void
+}
+
 interface Props {
+  ref?: Ref<ComposerHandle>
+  /** A hidden composer keeps its draft. */
+  isHidden?: boolean
   /** The text of the message that the draft replaces. An edit keeps the files of this message. */
-  editing: string | undefined
+  editing?: string
   onAsk: (draft: Draft) => void
-  onCancel: () => void
+  onCancel?: () => void
   onStop: (() => void) | undefined
 }
 
-export function Composer({ editing, onAsk, onCancel, onStop }: Props) {
+export function Composer({ ref, isHidden, editing, onAsk, onCancel, onStop }: Props) {
   const [text, setText] = useState(editing ?? "")
   const [files, setFiles] = useState<File[]>([])
   const [overlap, setOverlap] = useState<Overlap>("wait")
   const picker = useRef<HTMLInputElement>(null)
   const isEmpty = !text.trim() && !files.length
+  useImperativeHandle(ref, () => ({ addText: (more) => setText((typed) => (typed.trim() ? `${typed}\n\n${more}` : more)) }), [])
 
   function attach(more: FileList | null) {
     if (editing === undefined) setFiles([...files, ...Array.from(more ?? [])])
@@ -37,6 +46,12 @@ export function Composer({ editing, onAsk, onCancel, onStop }: Props) {
     setFiles([])
   }
 
+  // Stop takes the place of Send, so it gets the second click of a double click.
+  function stop(event: MouseEvent) {
+    if (event.detail < 2) onStop?.()
+  }
+
+  if (isHidden) return null
   return (
     <form className="composer" onSubmit={submit}>
       {files.length > 0 && (
@@ -76,7 +91,7 @@ export function Composer({ editing, onAsk, onCancel, onStop }: Props) {
         </select>
       )}
       {onStop && isEmpty ? (
-        <button key="stop" type="button" className="primary" aria-label="Stop" onClick={onStop}><Icon name="stop" /></button>
+        <button key="stop" type="button" className="primary" aria-label="Stop" onClick={stop}><Icon name="stop" /></button>
       ) : (
         <button key="send" className="primary" aria-label="Send" disabled={isEmpty}><Icon name="send" /></button>
       )}

@@ -1,13 +1,22 @@
 import { useEffect, useState } from "react"
 import type { Session } from "../session.ts"
-import { api } from "./api.ts"
+import { api, page } from "./api.ts"
 
 const retryMs = 2000
 
-/** Returns the session: `null` without a login, and `undefined` until the server responds. `load` asks again. */
+/**
+ * Returns the session: `null` without a login, and `undefined` until the server responds. `load` asks again.
+ * `hasChanged` means that another user has signed in in another tab.
+ */
 export function useSession() {
   const [session, setSession] = useState<Session | null>()
-  const load = () => api<Session>("GET", "session").then(setSession)
+  const [hasChanged, setHasChanged] = useState(false)
+  async function load() {
+    const session = await api<Session>("GET", "session")
+    page.user = session.user
+    setSession(session)
+  }
+  useEffect(() => addEventListener("userchanged", () => setHasChanged(true)), [])
   useEffect(() => addEventListener("signedout", () => setSession(null)), [])
   useEffect(() => {
     if (session !== undefined) return
@@ -16,7 +25,7 @@ export function useSession() {
     attempt()
     return () => clearTimeout(timer)
   }, [session])
-  return { session, load }
+  return { session, hasChanged, load }
 }
 
 /** Returns the ID in the address. */

@@ -27,3 +27,15 @@ export function Login({ onSignedIn }: { onSignedIn: () => Promise<void> }) {
     </main>
   )
 }
+
+export function UserChanged() {
+  return (
+    <main className="login">
+      <form action="/">
+        <h1>Mainstem Chat</h1>
+        <p role="alert">Another user has signed in since this page was opened.</p>
+        <button className="primary">Continue as that user</button>
+      </form>
+    </main>
+  )
+}

@@ -7,12 +7,13 @@ import { DeleteChat, RenameChat } from "./chat-menu.tsx"
 import { Chat } from "./chat.tsx"
 import { useSelectedId, useSession } from "./hooks.ts"
 import { Icon } from "./icon.tsx"
-import { Login } from "./login.tsx"
+import { Login, UserChanged } from "./login.tsx"
 import { Reconnecting } from "./reconnecting.tsx"
 import { Sidebar } from "./sidebar.tsx"
 
 function App() {
-  const { session, load } = useSession()
+  const { session, hasChanged, load } = useSession()
+  if (hasChanged) return <UserChanged />
   if (session) return <Home session={session} />
   if (session === null) return <Login onSignedIn={load} />
   return <main className="login loading"><Reconnecting /></main>

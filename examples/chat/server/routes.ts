@@ -1,13 +1,13 @@
 import { serveStatic } from "@hono/node-server/serve-static"
 import { ConflictError, InvalidRequestError, type Mainstem, UnavailableError } from "@mainstem/sdk"
 import type { ChatHandler } from "@mainstem/sdk/ai-sdk"
-import { type Context, Hono } from "hono"
+import { type Context, Hono, type MiddlewareHandler } from "hono"
 import { bodyLimit } from "hono/body-limit"
 import { deleteCookie, getCookie, setCookie } from "hono/cookie"
 import { csrf } from "hono/csrf"
 import { HTTPException } from "hono/http-exception"
 import { secureHeaders } from "hono/secure-headers"
-import type { Session } from "../session.ts"
+import { type Session, userHeader } from "../session.ts"
 import { type Account, deleteAccount, findAccount, sessionTtlSeconds, signIn, signOut } from "./accounts.ts"
 
 interface Options {
@@ -25,6 +25,13 @@ interface Env {
 }
 
 const cookieName = "chat_session"
+
+// After a sign-in in another tab, an open page sends the cookie of the new user. The handler of the chats refuses such a
+// request by itself. Each other route that acts for a user needs this check.
+const sameUser: MiddlewareHandler<Env> = async (c, next) => {
+  if (c.req.header(userHeader) === c.var.account.user) return next()
+  return c.text("Another user has signed in. Reload the page.", 403, { "Mainstem-Reason": "USER_CHANGED" })
+}
 
 export function createApp({ mainstem, impatient, handler, modelName, restart }: Options) {
   const app = new Hono<Env>()
@@ -51,21 +58,21 @@ export function createApp({ mainstem, impatient, handler, modelName, restart }: 
     return c.json({ ...c.var.account, model: modelName, canRestart: !!restart } satisfies Session)
   })
 
-  app.delete("/api/chat/:id/messages/:message", async (c) => {
+  app.delete("/api/chat/:id/messages/:message", sameUser, async (c) => {
     await handler.chatsOf(c.var.account.user).deleteMessages(c.req.param("id"), [c.req.param("message")])
     return c.body(null, 204)
   })
 
   app.all("/api/chat/*", (c) => handler(c.req.raw, c.var.account.user))
 
-  if (restart) app.post("/api/restart", (c) => (setImmediate(restart), c.body(null, 204)))
+  if (restart) app.post("/api/restart", sameUser, (c) => (setImmediate(restart), c.body(null, 204)))
 
-  app.delete("/api/session", async (c) => {
+  app.delete("/api/session", sameUser, async (c) => {
     await signOut(mainstem, deleteCookie(c, cookieName) ?? "")
     return c.body(null, 204)
   })
 
-  app.delete("/api/account", async (c) => {
+  app.delete("/api/account", sameUser, async (c) => {
     await deleteAccount(mainstem, c.var.account)
     deleteCookie(c, cookieName)
     return c.body(null, 204)
