@@ -16,6 +16,7 @@ import { type Reply, responseWith, WholeReply } from "./replies.ts"
 import { defaultRetryMs, isRepeatable, isTemporary, lacksReaders, pauseMs, uploadMs } from "./retries.ts"
 import { isServer } from "./runtime.ts"
 import { childOf, readableOf, sleep, unlessAborted, valuesOf } from "./streams.ts"
+import type { Doubt } from "./temporary.ts"
 import { times } from "./times.ts"
 
 /** The options of a client. */
@@ -61,6 +62,9 @@ export interface ConnectionOptions {
    * (disk full). The initial default is short, so that a wrong `url` fails fast. Use `Infinity` in a browser that can
    * be offline.
    *
+   * An append without an `id` is retried for at most five minutes after an attempt that may have been stored, because
+   * the nodes then [forget it](http-api.md#temporary-producers).
+   *
    * @defaultValue `60`, but `2` until a node has responded for the first time.
    */
   retrySeconds?: number
@@ -80,10 +84,9 @@ export interface ConnectionOptions {
   /**
    * Lets the client use one request for several streams. It does so in two cases:
    *
-   * - **Batched appends.** While a client writes to eight or more streams, it sends their messages
-   *   [in one request](http-api.md#append-to-many-streams). This saves CPU time, and delays a message by
-   *   up to 12 ms. With a [direct connection](http-api.md#direct-tickets), all concurrent calls of `append`
-   *   share requests, without this delay.
+   * - **Batched appends.** Concurrent appends to different streams travel
+   *   [in one request](http-api.md#append-to-many-streams), which saves CPU time. A call of `append` never waits
+   *   for others. A writer's message waits up to 12 ms, unless you await each write.
    * - **Multiplexed reads.** A client's live reads [share one request](http-api.md#multiplexed-reads).
    *
    * If your custom `fetch` adds per-user credentials, such as a cookie, do not enable this option: a batch would send
@@ -103,6 +106,8 @@ export interface RequestOptions extends RequestInit {
   keepsToken?: boolean
   /** The request never waits behind a burst of calls. Live reads, `silenceMs` and `keepsToken` imply this. */
   isUrgent?: boolean
+  /** Records the failed attempts of an append, and ends its retries when they are no longer safe. */
+  doubt?: Doubt
 }
 
 /** The bytes from `start` to before `end`. */
@@ -186,6 +191,7 @@ export class Connection {
     let movingMsMax = uploadMs(init.body, 1)
     for (let failures = 0, firstFailure = 0, refreshed = false; ;) {
       init.signal?.throwIfAborted()
+      init.doubt?.checkRetry()
       const node = this.#failover.current
       let retryMsMax = Infinity
       let sentAt = 0
@@ -219,6 +225,7 @@ export class Connection {
       if (response && !isTemporary(response.status)) return response
       if (response && path.includes("live=") && (await lacksReaders(response))) this.fullAt = performance.now()
 
+      if (sentAt) init.doubt?.note(sentAt, response ? await errorOf(response.clone(), "") : (error as Error))
       refreshed = false
       const tookMs = Date.now() - sentAt
       if (failures && sentAt && !response && tookMs < movingMsMax) {
@@ -230,7 +237,7 @@ export class Connection {
       if (!limited) this.#failover.leave(node)
       const triedAll = ++failures >= this.nodes.length
       const retryMs = retrySeconds === undefined ? defaultRetryMs(this.#contacted) : retrySeconds * 1000
-      const isFinal = (!token || bearer) && !isRepeatable(init.method, headers)
+      const isFinal = (!token || bearer) && !isRepeatable(init, headers)
       if (isFinal || (triedAll && Date.now() - firstFailure >= Math.min(retryMs, retryMsMax))) {
         if (response) return response
         throw error

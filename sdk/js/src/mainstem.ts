@@ -119,11 +119,8 @@ interface DeletionPage {
 
 /** The client for servers. It extends `Reader` with writes and deletes. */
 export class Mainstem extends Reader {
-  // Only streams with appends in flight have a producer. All producers have one ID, because a stream stores each ID,
-  // and each has a higher epoch than the previous one, so it can begin at sequence number 0.
+  // Only streams with appends in flight have a producer.
   readonly #producers = new Map<string, Producer>()
-  #producerId: string | undefined
-  #epoch = 0
   // The creations of streams that are on their way, with their names.
   readonly #creations = new Map<Promise<unknown>, string>()
   readonly #webhooks = new WebhookVerifier(this.connection)
@@ -157,12 +154,12 @@ export class Mainstem extends Reader {
   }
 
   /**
-   * Appends one message, and returns its index when it is stored. If the client retries after a lost response, the
-   * message is still stored once, but the result is `undefined`.
+   * Appends one message, and returns its index when it is stored. The client retries after a lost response or a
+   * failover, and the message is still stored [exactly once](concepts.md#safe-retries).
    *
    * You can make calls concurrently: each stream's messages are stored in call order. If a call fails, those queued
-   * behind it fail too, unless only its condition was rejected. A call with an invalid argument is never queued, so
-   * it fails alone.
+   * behind it fail too. But a call fails alone if its condition is false, its message is too large, or an argument
+   * is invalid.
    */
   append(name: string, message: unknown, options?: AppendOptions): Promise<number | undefined> {
     return this.appendAll(name, [message], options)
@@ -186,13 +183,11 @@ export class Mainstem extends Reader {
     const followsRules = options.create === undefined || options.create === true
     const headers = { ...headersOf(options), ...(!followsRules && noRules) }
     const callerHeaders = { ...checkedHeaders(options.headers), "Content-Type": contentType }
-    // Two spellings of one name must share the producer, or its epochs would fence each other.
+    // Two spellings of one name must share the producer, which keeps the calls in order.
     const key = canonicalName(name)
     let producer = this.#producers.get(key)
     if (!producer) {
       producer = new Producer(this.connection, name, {
-        id: (this.#producerId ??= crypto.randomUUID()),
-        nextEpoch: () => this.#epoch++,
         sharing: this.#sharing,
         isShared: true,
         onIdle: () => this.#producers.delete(key),

@@ -5,9 +5,10 @@ import { labelHeaders, type LabelOptions } from "./labels.ts"
 import { checkConfirmed, IdList } from "./message-ids.ts"
 import { bodyOf, bytesOf, type Encoded, isJson, jsonType } from "./payload.ts"
 import { isWorker } from "./runtime.ts"
-import type { Sharing, Stored } from "./sharing.ts"
-import { within } from "./streams.ts"
-import { times } from "./times.ts"
+import { isTooLarge, type Sharing, type Stored } from "./sharing.ts"
+import { noop, within } from "./streams.ts"
+import { Doubt, type Identity } from "./temporary.ts"
+import { times, writeTimes } from "./times.ts"
 
 /** The options of `writer.write`. */
 export interface WriteOptions extends LabelOptions {
@@ -33,9 +34,8 @@ export interface WriteOptions extends LabelOptions {
 }
 
 export interface ProducerOptions {
-  id: string
-  /** Returns the first epoch, and a higher one after each refused condition of a caller. */
-  nextEpoch: () => number
+  /** A producer that the stream remembers. Without one, each append has a temporary producer. */
+  identity?: Identity | undefined
   sharing: Sharing
   /** Headers of all appends. */
   headers?: Record<string, string>
@@ -71,9 +71,22 @@ export interface AddOptions {
 /** `nextIndex` is the number of the message after the append. */
 type Outcome = Partial<Stored> & { error?: Error }
 
-interface Append {
+interface Call {
   messages: Encoded[]
-  /** Either all its calls have an ID, or none. IDs replace the producer, whose record would outlive the messages. */
+  options: AddOptions
+  /** Its append, which changes if the server finds that one too large. */
+  append: Append
+  /** The position of its first message in the append. */
+  position: number
+  /** The position of its ID in the append. */
+  idPosition: number
+}
+
+interface Append {
+  calls: Call[]
+  /** The number of messages. */
+  count: number
+  /** Either all its calls have an ID, or none. IDs replace the producer. */
   ids?: IdList
   length: number
   headers: Record<string, string>
@@ -86,7 +99,9 @@ interface Append {
   /** It has only collected messages, and waits for the tick. Only the last append can be held. */
   isHeld?: boolean
   wasCollected?: boolean
-  isSent?: boolean
+  /** It is set once the append is sent. */
+  doubt?: Doubt
+  temporary?: Identity
   outcome?: Outcome
   /** The wait that its callers share. */
   settled?: Promise<Outcome>
@@ -94,8 +109,6 @@ interface Append {
   waiters: Set<() => void>
 }
 
-// An append grows up to this number of characters. A larger message is sent alone.
-const appendLengthMax = 128 * 1024
 // The result for a new ID in a stream without indexes, because `undefined` would report a duplicate.
 const noIndex = -1
 // The reasons with which the server refuses a condition.
@@ -106,7 +119,8 @@ const conditionReasons = ["TAIL_MOVED", "CONDITION_FAILED", "STREAM_REPLACED", "
  * form the next one. The IdempotentProducer of the official client waits before the first append, does not repeat a
  * failed one, and cannot add headers to one append.
  *
- * A failed append fails all later ones, so the stream has no gap. A refused condition of a caller fails only its call.
+ * A failed append fails all later ones, so the stream has no gap. If the callers are independent, a refused condition or
+ * an oversized message fails only its call. A merged append that is too large for the server is split.
  *
  * An append that has only collected messages is held until the next tick of its client.
  *
@@ -121,8 +135,10 @@ export class Producer {
   readonly #options: ProducerOptions
   // The appends without an outcome. Only the first one can be in flight.
   readonly #appends: Append[] = []
-  #epoch: number
   #seq = 0
+  #respondedAt = -Infinity
+  // The number of appends in a row that have directly followed a response, as those of a caller that awaits each one do.
+  #streak = 0
   #pulses = 0
   #error: Error | undefined
 
@@ -130,15 +146,14 @@ export class Producer {
     this.#connection = connection
     this.#name = name
     this.#options = options
-    this.#epoch = options.nextEpoch()
   }
 
   get headers(): Record<string, string> {
-    const { id, headers } = this.#options
-    return { ...headers, "Producer-Id": id, "Producer-Epoch": `${this.#epoch}`, "Producer-Seq": `${this.#seq}` }
+    const { identity, headers } = this.#options
+    return { ...headers, ...(identity && producerHeaders(identity, this.#seq)) }
   }
 
-  /** The number of stored appends in this epoch. */
+  /** The number of stored appends without IDs. */
   get seq(): number {
     return this.#seq
   }
@@ -160,7 +175,28 @@ export class Producer {
   /** Queues messages for one append, and returns the number of the first one when they are stored. */
   add(messages: Encoded[], options: AddOptions): Promise<number | undefined> {
     if (this.#error) return Promise.reject(this.#error)
-    const { headers, callerHeaders = {}, create, collect, id } = options
+    return this.#resultOf(this.#enqueue({ messages, options }, options.collect))
+  }
+
+  /** Sends the collected messages, and waits until all messages are stored. */
+  async stored(): Promise<void> {
+    const last = this.#appends.at(-1)
+    this.#endCollecting(last)
+    if (last) await this.#resultOf(last.calls.at(-1)!).catch(noop)
+    if (this.#error) throw this.#error
+  }
+
+  /** Rejects the waiting messages and all later ones. */
+  fail(error: Error): void {
+    this.#error ??= error
+    for (const append of this.#appends.splice(this.#appends[0]?.doubt ? 1 : 0)) {
+      this.#settle(append, { error: this.#error })
+    }
+  }
+
+  #enqueue(given: Pick<Call, "messages" | "options">, collect = false): Call {
+    const { messages, options } = given
+    const { headers, callerHeaders = {}, create, id } = options
     const callerKey = JSON.stringify(callerHeaders)
     const isAlone = Object.keys(callerHeaders).some((name) => /^(If|Stream|Producer)-/.test(name))
     const length = messages.reduce((sum, message) => sum + message.length, 0)
@@ -169,43 +205,32 @@ export class Producer {
     const isFirst =
       "Stream-Checkpoint" in headers || "If-Match" in headers || ("Stream-Labels" in headers && !append?.isHeld)
     const mayShare = !isFirst && !isAlone && !this.#isPrivate && append?.callerKey === callerKey && fitsIds(append, id)
-    if (!append || append.isSent || append.length + length > appendLengthMax || !mayShare) {
+    if (!append || append.doubt || !mayShare || append.length + length > this.#options.sharing.lengthMax) {
       this.#endCollecting(append)
-      append = { messages: [], length: 0, headers: {}, callerKey, isAlone, wasQueued: !!append, waiters: new Set() }
+      const wasQueued = !!append
+      append = { calls: [], count: 0, length: 0, headers: {}, callerKey, isAlone, wasQueued, waiters: new Set() }
       this.#appends.push(append)
       if (collect && !this.#isPrivate) this.#hold(append)
     }
     if (!collect || "Stream-Labels" in headers) this.#endCollecting(append)
-    const position = append.messages.length
-    const isBytes = typeof messages[0] === "object"
-    let call = 0
-    if (id) {
-      append.ids ??= new IdList()
-      call = append.ids.add(id, isBytes ? length : messages.length)
-    }
-    for (const message of messages) append.messages.push(message)
+    const call = given as Call
+    call.append = append
+    call.position = append.count
+    if (id) append.ids ??= new IdList()
+    call.idPosition = id ? append.ids!.add(id, isBytes(messages) ? length : messages.length) : 0
+    append.calls.push(call)
+    append.count += messages.length
     append.length += length
     append.create ??= create
     this.backlog += length
     Object.assign(append.headers, callerHeaders, headers)
+    return call
+  }
+
+  #resultOf(call: Call): Promise<number | undefined> {
+    const { append } = call
     const settled = this.#mayLoseSender ? this.#outcomeOf(append) : (append.settled ??= this.#outcomeOf(append))
-    return resultOf(settled, append, isBytes ? undefined : position, call)
-  }
-
-  /** Sends the collected messages, and waits until all messages are stored. */
-  async stored(): Promise<void> {
-    const last = this.#appends.at(-1)
-    this.#endCollecting(last)
-    if (last) await this.#outcomeOf(last)
-    if (this.#error) throw this.#error
-  }
-
-  /** Rejects the waiting messages and all later ones. */
-  fail(error: Error): void {
-    this.#error ??= error
-    for (const append of this.#appends.splice(this.#appends[0]?.isSent ? 1 : 0)) {
-      this.#settle(append, { error: this.#error })
-    }
+    return settled.then((outcome) => (call.append === append ? indexOf(call, outcome) : this.#resultOf(call)))
   }
 
   #hold(append: Append): void {
@@ -226,7 +251,7 @@ export class Producer {
     for (let isAbandoned = false; !append.outcome;) {
       const first = this.#appends[0]!
       const pulses = this.#pulses
-      const isDue = !first.isSent && !first.isHeld && (first === append || !this.#isPrivate)
+      const isDue = !first.doubt && !first.isHeld && (first === append || !this.#isPrivate)
       if (isDue || isAbandoned) await this.#send(first)
       else await this.#wait(append)
       isAbandoned = this.#mayLoseSender && pulses === this.#pulses
@@ -245,7 +270,6 @@ export class Producer {
   }
 
   async #send(append: Append): Promise<void> {
-    append.isSent = true
     append.isHeld = false
     this.#pulses++
     // It shows the other callers that this one is alive.
@@ -258,24 +282,34 @@ export class Producer {
     clearInterval(pulse)
     this.#pulses++
     if (append.outcome) return
-    this.#settle(this.#appends.shift()!, outcome)
-    this.#advance(append, outcome.error)
+    this.#respondedAt = performance.now()
+    this.#finish(append, outcome)
     const [next] = this.#appends
     if (next) next.waiters.forEach((wake) => wake())
     else this.#options.onIdle(this.#error)
   }
 
-  #advance(append: Append, error: Error | undefined): void {
-    if (error && !isRefusal(append, error)) return this.fail(error)
-    if (append.ids || hasOwnProducer(append)) return
-    if (!error) return void this.#seq++
-    // A delayed try of the refused append can still be stored. The next one with its number would be a duplicate.
-    this.#beginEpoch()
+  #finish(append: Append, outcome: Outcome): void {
+    const { sharing, isShared } = this.#options
+    const { error } = outcome
+    if (append.temporary) sharing.producers.release(append.temporary, this.#name, error, append.doubt!)
+    const isMerged = append.calls.length > 1
+    if (isTooLarge(error)) {
+      sharing.lowerLimit(append.length)
+      // If an earlier attempt is stored, the pieces would be duplicates.
+      if (isMerged && !this.#error && (append.ids || !append.doubt!.exists)) return this.#regroup()
+    }
+    this.#settle(this.#appends.shift()!, outcome)
+    if (!error) this.#seq += append.ids ? 0 : 1
+    else if (!isRefusal(append, error) && !(isShared && !isMerged && isTooLarge(error))) this.fail(error)
   }
 
-  #beginEpoch(): void {
-    this.#epoch = this.#options.nextEpoch()
-    this.#seq = 0
+  // Merges the calls again, within the new limit.
+  #regroup(): void {
+    for (const append of this.#appends.splice(0)) {
+      for (const call of append.calls) this.#enqueue(call)
+      this.#settle(append, {})
+    }
   }
 
   #settle(append: Append, outcome: Outcome): void {
@@ -285,46 +319,62 @@ export class Producer {
   }
 
   async #post(append: Append): Promise<Stored> {
-    const epoch = this.#epoch
-    const create = this.#seq === 0 ? append.create : undefined
+    const { sharing, isShared } = this.#options
     const headers = {
       "Content-Type": jsonType,
-      ...(create?.header && { "Stream-Create": create.header }),
+      ...(append.create?.header && { "Stream-Create": append.create.header }),
       ...append.headers,
       ...this.#options.headers,
-      ...(append.ids ? { "Stream-Message-Ids": append.ids.header } : !hasOwnProducer(append) && this.headers),
+      ...this.#identify(append),
     }
-    const body = bodyOf(append.messages)
-    const keepsToken = !this.#options.isShared
+    append.doubt?.note(Date.now(), {}) // Its first sender has disappeared.
+    append.doubt ??= new Doubt(!!append.temporary)
+    const { create, isAlone, doubt } = append
+    const body = bodyOf(append.calls.flatMap(({ messages }) => messages))
     const name = this.#name
-    const { wasQueued, wasCollected = false, isAlone } = append
+    const keepsToken = !isShared
+    this.#streak =
+      !append.wasQueued && performance.now() - this.#respondedAt < writeTimes.followMs ? this.#streak + 1 : 0
+    const canWait = !isShared && this.#seq > 0 && !append.wasCollected && this.#streak < 2
     const store = () =>
-      this.#options.sharing.store({ name, headers, body, keepsToken, wasQueued, wasCollected, isAlone }, (headers) =>
-        this.#connection.stream(name, { method: "POST", headers, body, keepsToken }),
+      sharing.store({ name, headers, body, keepsToken, canWait, isAlone, doubt }, (headers) =>
+        this.#connection.stream(name, { method: "POST", headers, body, keepsToken, doubt }),
       )
     const post = append.ids ? () => store().then(checkConfirmed) : store
     return post().catch(async (error: unknown) => {
-      if (append.create && !create && !append.outcome && wasDeleted(append, error)) {
-        if (epoch === this.#epoch) this.#beginEpoch() // A second sender of the append must use the same one.
-        return this.#post(append)
-      }
       if (!create || !(error instanceof NotFoundError)) throw error
       await create.put()
       return post()
     })
   }
+
+  // Returns the headers by which the server recognises a retry.
+  #identify(append: Append): Record<string, string> {
+    const { identity, sharing } = this.#options
+    if (append.ids) return { "Stream-Message-Ids": append.ids.header }
+    if (hasOwnProducer(append)) return {}
+    if (identity) return producerHeaders(identity, this.#seq)
+    // A close without messages cannot have a temporary producer. A stream keeps only one such closer.
+    if (!append.count) return producerHeaders({ id: crypto.randomUUID(), epoch: 0 }, 0)
+    append.temporary ??= sharing.producers.take(this.#name)
+    return producerHeaders(append.temporary, 0)
+  }
 }
 
-// Returns the index for one call, whose first message has `position` in a JSON append. A waiting call keeps only these
-// arguments in memory.
-function resultOf(settled: Promise<Outcome>, append: Append, position: number | undefined, call: number) {
-  return settled.then(({ nextIndex, duplicates, error }) => {
-    if (error) throw error
-    if (duplicates?.[call]) return undefined
-    if (nextIndex === undefined) return append.ids ? noIndex : undefined
-    if (position === undefined) return nextIndex - 1 // Such a stream counts appends.
-    return nextIndex - (append.ids?.storedFrom(call, duplicates!) ?? append.messages.length - position)
-  })
+function producerHeaders({ id, epoch }: Identity, seq: number): Record<string, string> {
+  return { "Producer-Id": id, "Producer-Epoch": `${epoch}`, "Producer-Seq": `${seq}` }
+}
+
+function isBytes(messages: Encoded[]): boolean {
+  return typeof messages[0] === "object"
+}
+
+function indexOf({ messages, append, position, idPosition }: Call, { nextIndex, duplicates, error }: Outcome) {
+  if (error) throw error
+  if (duplicates?.[idPosition]) return undefined
+  if (nextIndex === undefined) return append.ids ? noIndex : undefined
+  if (isBytes(messages)) return nextIndex - 1 // Such a stream counts appends.
+  return nextIndex - (append.ids?.storedFrom(idPosition, duplicates!) ?? append.count - position)
 }
 
 // The checkpoint and the labels of a duplicate must not take effect with the messages of another call.
@@ -335,12 +385,6 @@ function fitsIds({ ids, headers }: Append, id: string | undefined): boolean {
 
 function hasOwnProducer({ headers }: Append): boolean {
   return Object.keys(headers).some((name) => /^Producer-(Id|Epoch|Seq)$/.test(name))
-}
-
-// A stream that another client has created again does not know the producer.
-function wasDeleted(append: Append, error: unknown): boolean {
-  const isGap = error instanceof MainstemError && error.reason === "PRODUCER_GAP" && !hasOwnProducer(append)
-  return isGap || error instanceof NotFoundError
 }
 
 /** Reports whether the server has refused a condition that the caller has set, or the headers of its own producer. */

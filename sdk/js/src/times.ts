@@ -65,6 +65,8 @@ export const writeTimes = {
   followMs: 3,
   /** A ticket of an append is valid for 10 s. */
   ticketMs: 8000,
+  /** The nodes remember a temporary producer for 15 minutes. The rest is for a slow request and for their clocks. */
+  doubtMs: 300_000,
   /** A request that was on its way during an erase has usually arrived after this time. */
   inFlightMs: 500,
 }

@@ -76,9 +76,12 @@ const nodes = [0, 1, 2].map((i) => {
     "webhooks-allow-insecure": true,
   }
   const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)
-  const child = spawn(program, ["serve", ...args], { env, stdio: ["ignore", "ignore", openSync(log, "w")] })
-  child.unref()
-  return { id, log, child, url: `http://${addresses[i]}` }
+  const start = () => {
+    const child = spawn(program, ["serve", ...args], { env, stdio: ["ignore", "ignore", openSync(log, "a")] })
+    child.unref()
+    return child
+  }
+  return { id, log, start, child: start(), url: `http://${addresses[i]}` }
 })
 
 process.on("exit", (code) => {
@@ -149,6 +152,15 @@ export function leader() {
     return all.every((one) => one.failure_tolerance === 1) && nodes.find((node) => node.id === all[0]?.leader)
   }
   return until("a leader and three voters", find, timeout)
+}
+
+/** Kills the leader, and returns a function that starts it again. */
+export async function killLeader(): Promise<() => void> {
+  const node = await leader()
+  node.child.ref()
+  node.child.kill("SIGKILL")
+  await once(node.child, "exit")
+  return () => void (node.child = node.start())
 }
 
 /** Kills the nodes that still run. */

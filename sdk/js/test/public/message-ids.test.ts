@@ -45,7 +45,8 @@ describe("appends with IDs", { timeout }, () => {
       setTimes({ beatMs: 1e9, ticketMs: 1e9, silenceMs: 1e9 })
       const { mainstem, requests } = withFakeNode({ hasIndexes })
       const [names, numbers] = [[..."abcdefgh"], [...Array(300).keys()]]
-      for (const name of [...names, ...names]) await mainstem.append(name, 0, { id: "for a ticket" })
+      const ask = () => Promise.all(names.map((name) => mainstem.append(name, 0, { id: "for a ticket" })))
+      await ask().then(ask)
       requests.length = 0
       const send = (name: string) => Promise.all(numbers.map((n) => mainstem.append(name, n, { id: `${n >> 1}` })))
       const want = numbers.map((n) => (n % 2 ? undefined : hasIndexes ? 1 + n / 2 : -1))

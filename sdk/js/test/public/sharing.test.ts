@@ -21,14 +21,15 @@ function behindProxy(
 ): { mainstem: Mainstem; requests: Part[][] } {
   const requests: Part[][] = []
   const proxy: typeof fetch = (url, init) => {
+    init = { ...init, headers: [...new Headers(init?.headers), ["Via", "1.1 proxy"]] }
     if (!(url as string).endsWith("/v1/appends")) return fetch(url, init)
-    requests.push(JSON.parse(init!.body as string) as Part[])
+    requests.push(JSON.parse(init.body as string) as Part[])
     return handle(requests.at(-1)!, (parts) => fetch(url, { ...init, body: JSON.stringify(parts) }))
   }
   return { mainstem: connect({ fetch: proxy, sharedRequests: true, ...options }), requests }
 }
 
-/** Opens enough writers to share requests. In each round, all of them write one message. */
+/** Opens ten writers. In each round, all of them write one message. */
 async function openWriters(mainstem: Mainstem) {
   const folder = `${unique()}/grüße%2F`
   const writers = await Promise.all(range(0, 10).map((i) => mainstem.writer(folder + i, { leaseSeconds: 0 })))
@@ -40,7 +41,7 @@ async function openWriters(mainstem: Mainstem) {
   }
   return {
     writers,
-    // On a busy machine, tickets can expire, and the streams can seem idle.
+    // On a busy machine, tickets can expire.
     writeUntil: (check: () => boolean) => until("enough rounds", () => round().then(check)),
     rounds: async (count: number) => {
       for (let i = 0; i < count; i++) await round()
