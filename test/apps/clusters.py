@@ -10,11 +10,7 @@ import httpx
 from starlette.responses import StreamingResponse
 
 from mainstem import Mainstem, path
-from mainstem._sharing import Sharing
 from mainstem.asgi import Resumable
-
-# A loaded machine does not reach the rate at which the package begins to share requests.
-Sharing.count_single = lambda _: True
 
 USERS = ["u1", "u2", "u3", "u4", "u5", "auth0|ä +/x"]
 NAMES = [path("users/{}/py/{}", user, name) for user in USERS for name in "ab"]
@@ -44,7 +40,7 @@ async def write(mainstem: Mainstem) -> None:
     count = 0
     while count % 10 or not await has_shared():
         for writer in writers:
-            writer.write(count)  # A caller that awaits each write does not share.
+            writer.write(count)
         await asyncio.sleep(0.02)
         count += 1
     await asyncio.gather(*(writer.close() for writer in writers))

@@ -32,13 +32,13 @@ PAUSES = """
 # These are short already, or no test waits for them.
 OTHERS = """
     forbidden_pause signature_age_max keys_age_max keys_age_min writer_pause slot part_slot slot_wait_max collect
-    sharing ticket defer conflict partial missing_run signal_age_max last_send thread_exit
+    sharing unshared unshared_max ticket defer conflict partial missing_run signal_age_max last_send thread_exit
     preview ack consumer wake_max place ask crowded model_gap_max linger fetch_wait grace shared_turn
 """.split()  # noqa: SIM905
 # The nodes or the options of the package depend on these, so `scale` skips them.
 FIXED = ["poll_max", "claim", "early_stop", "lease_spare", "upload", "file_spare", "forever", "renewal_max"]
 FIXED += ["journal", "provider_item", "pause_max", "asked_pause_max", "suspect_lease", "lease_max"]
-FIXED += ["take_within_max"]
+FIXED += ["take_within_max", "doubt"]
 
 # These times keep the names that they had in 0.3.0.
 _RENAMED = {"FREE_ID_SECONDS": "release"}

@@ -1,7 +1,6 @@
 """The client for asyncio."""
 
 import asyncio
-import itertools
 import uuid
 from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import aclosing, suppress
@@ -23,7 +22,7 @@ from ._messages import JSON_TYPE, array_of, checkpoint_headers, encode, encode_a
 from ._names import escape_name, key_of
 from ._producer import Creation, Producer
 from ._reader import Batch, Folder, Page, Position, StreamEntry, StreamInfo
-from ._sharing import Direct, Sharing
+from ._sharing import Sharing
 from ._writer import Lease, Writer, WriterContext
 from .errors import ClosedError, ConflictError, InvalidRequestError, NotFoundError
 
@@ -48,31 +47,20 @@ class Deletion:
 
 
 class _Local:
-    """The state of a client in one event loop. A forked process has another loop, and so its own producer ID."""
+    """The state of a client in one event loop. A forked process has another loop, and so its own producers."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.connection = Connection(cluster)
         self.sharing = Sharing(self.connection)
-        self._direct = Direct(self.connection)
         self.webhooks = WebhookVerifier(self.connection)
-        # Only streams with appends in flight have a producer. All producers have one ID, because a stream stores each
-        # ID, and each has a higher epoch than the previous one, so it can begin at sequence number 0.
+        # Only streams with appends in flight have a producer.
         self._producers: dict[tuple[bytes, ...], Producer] = {}
-        self._producer_id = str(uuid.uuid4())
-        self._epochs = itertools.count()
 
     def producer(self, name: str) -> Producer:
-        # Two spellings of one name must share the producer, or its epochs would fence each other.
+        # Two spellings of one name must share the producer, which keeps the calls in order.
         key = key_of(name)
         if key not in self._producers:
-            self._producers[key] = Producer(
-                self.connection,
-                self.connection.path_of(name),
-                headers={"Producer-Id": self._producer_id},
-                on_idle=lambda _: self._producers.pop(key),
-                epochs=self._epochs,
-                direct=self._direct,
-            )
+            self._producers[key] = Producer(self.sharing, name, on_idle=lambda _: self._producers.pop(key))
         return self._producers[key]
 
 
@@ -109,7 +97,9 @@ class Mainstem:
             retries 501 or 507.
 
             `None` means 60 seconds, but only 2 until a node first responds, so that a wrong URL fails fast. With
-            `math.inf`, the client never gives up.
+            `math.inf`, the client never gives up. But an append without an `id` is retried for at most five minutes
+            after an attempt that may have been stored, because the nodes then
+            [forget it](http-api.md#temporary-producers).
         headers: Extra headers for every request, for example for a proxy or an authorisation service.
         base_path: The URL path prefix for streams. Set it if you have changed the setting `http.stream_base_path`.
         ssl: The TLS context. Pass one if the server certificates come from a private CA.
@@ -250,14 +240,14 @@ class Mainstem:
         index = await mainstem.append("events/orders", {"order": 7}, create=True)
         ```
 
-        It returns the message's index. If the client retries after a lost response, the message is still stored once,
-        but the result is `None`.
+        It returns the message's index. The client retries after a lost response or a failover, and the message is still
+        stored [exactly once](concepts.md#safe-retries).
 
-        With a [direct connection](http-api.md#direct-tickets), concurrent calls for different streams share requests.
+        Concurrent calls for different streams [share requests](http-api.md#append-to-many-streams).
 
-        Concurrent calls for one stream are batched in call order. If a call fails, those queued behind it fail too,
-        unless only its condition was rejected. A cancelled call may still store its message. A call with an invalid
-        argument is never queued, so it fails alone.
+        Concurrent calls for one stream are batched in call order. If a call fails, those queued behind it fail too. But
+        a call fails alone if its condition is false, its message is too large, or an argument is invalid. A cancelled
+        call may still store its message.
 
         Args:
             id: A [message ID](http-api.md#message-ids) of up to 1,024 bytes. Streams remember IDs for up to seven

@@ -26,6 +26,7 @@ from ._credentials import Credentials, Token, checked
 from ._messages import decode
 from ._names import escape_name
 from ._tasks import Gate
+from ._temporary import Doubt
 from .errors import (
     URL_REMEDY,
     AuthenticationError,
@@ -59,7 +60,7 @@ NO_RULES = {"Stream-Rules": "none"}
 
 @dataclass
 class Request:
-    """A request that can be repeated. Each POST therefore has producer headers or IDs, or closes its stream."""
+    """A request that can be repeated. Each POST therefore has producer headers or IDs, or stores no message."""
 
     method: str
     path: str
@@ -80,6 +81,8 @@ class Request:
     part: range | None = None
     # The request belongs to a live read, to a writer or to a consumer's lease.
     is_urgent: bool = False
+    # Records the failed tries of an append, and ends its repetitions when they are no longer safe.
+    doubt: Doubt | None = None
 
     def can_wait(self) -> bool:
         """Reports whether the request may wait behind a burst of calls. That of an impatient task does not."""
@@ -262,13 +265,16 @@ class Connection:
         failures, first_failure = 0, 0.0
         token = rejected = None
         while True:
-            node, progress = cluster.current, _Progress()
+            if request.doubt:
+                request.doubt.check_retry()
+            node, progress, sent_at = cluster.current, _Progress(), 0.0
             outcome: Response | MainstemError
             try:
                 if self._credentials and not request.has_token:
                     keeps = request.keeps_token or token is not None
                     token = await self._credentials.get(keeps=keeps, rejected=rejected)
                     headers["Authorization"] = f"Bearer {token}"
+                sent_at = time.time()
                 outcome = await self._try(node, request, headers, progress, is_repeated=failures > 0)
             except (UnavailableError, WrongUrlError) as error:
                 outcome = error
@@ -284,6 +290,9 @@ class Connection:
                 if request.is_live and re.search(rb'"TOO_MANY_(LIVE_READERS|CONNECTIONS)"', outcome.body):
                     cluster.full_at = time.monotonic()
 
+            if request.doubt and sent_at:
+                failure = error_of("", outcome.status, outcome.body) if isinstance(outcome, Response) else outcome
+                request.doubt.note(sent_at, failure)
             rejected = None
             failures += 1
             # The patience counts only time without progress.

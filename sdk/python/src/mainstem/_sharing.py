@@ -1,29 +1,27 @@
-"""Sends the appends to many streams in shared requests, which a busy client uses to save CPU time."""
+"""The batcher: appends to different streams share one request, which saves CPU time."""
 
 import asyncio
 import json
 import math
 import time
-from abc import ABC, abstractmethod
-from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from yarl import URL
 
 from . import _times
 from ._connection import JSON, Connection, Request, Response, seconds_max
 from ._messages import JSON_TYPE
+from ._temporary import TEMPORARY_PREFIX, TemporaryProducers
 from .errors import MainstemError
 
 _PATH = "/v1/appends"
-# Above this rate of single requests, after a burst, the writers ask for tickets.
-_SINGLES_PER_SECOND = 200
-_SINGLES_AT_ONCE = 100
-# A node accepts 256 parts and 1 MiB. Escapes can double the size of a body.
+# A node accepts 256 parts and 1 MiB. Escapes enlarge a body, and a part has further fields.
 _PARTS_MAX = 256
-_BYTES_MAX = 256 * 1024
+_BYTES_MAX = 128 * 1024
+_FIELDS_BYTES = 200
+# A larger append gains nothing from a shared request.
 _PART_BYTES_MAX = 16 * 1024
 # With more calls in flight, a wait for the direct ticket is faster than a request for each.
 _CALLS_ALONE_MAX = 8
@@ -39,144 +37,65 @@ _FIELDS = {
 }
 _PART_HEADERS = {"Content-Type", *_FIELDS}
 
-_Part = tuple[dict[str, object], asyncio.Future[Response | None]]
+
+@dataclass(slots=True)
+class _Ticket:
+    # Without a text, appends go alone.
+    text: str
+    # After this monotonic time, an append asks for a new ticket.
+    renew_at: float
 
 
-class _Requests(ABC):
-    """Sends each shared request once. An append that it does not store is sent again alone, which its producer headers
+class _Part(NamedTuple):
+    request: Request
+    ticket: _Ticket
+    # The result is None unless the append is known to be stored.
+    result: asyncio.Future[Response | None]
+
+
+class Sharing:
+    """Sends the appends of many streams in shared requests. An append needs a ticket for that, which a node returns for
+    a single append. It is for one stream, unless the node also returns a direct ticket.
+
+    Appends go alone until two are in flight at once. From then on they join the next request, until one stays alone in
+    it. A request leaves after this turn of the event loop, or `COLLECT_SECONDS` after the previous one if all its parts
+    can wait.
+
+    A shared request is sent once. Each append that it does not store is sent again alone, which its producer headers
     or IDs make safe. Errors and repetitions thus remain with the single requests.
     """
 
     def __init__(self, connection: Connection) -> None:
+        self.connection = connection
+        self.producers = TemporaryProducers()
         cluster = connection.cluster
         # A part cannot carry the headers of the application, and the path must not be that of a stream.
-        self.is_possible = not cluster.has_stream_headers and not _PATH.startswith(cluster.base_path)
-        self.connection = connection
-        self._parts: list[_Part] = []
-        self._size = 0
-
-    def store(self, fields: dict[str, object], size: int) -> asyncio.Future[Response | None]:
-        """Adds a part to the next request. The result is None unless the append is known to be stored."""
-        if not self._parts or len(self._parts) == _PARTS_MAX or self._size + size > _BYTES_MAX:
-            self._parts, self._size = [], 0
-            self.connection.start(self._send(self._parts)).add_done_callback(partial(self._on_sent, self._parts))
-        result: asyncio.Future[Response | None] = self.connection.loop.create_future()
-        self._parts.append((fields, result))
-        self._size += size
-        return result
-
-    @abstractmethod
-    async def _send(self, parts: list[_Part]) -> None:
-        """Decides when the request leaves, and with which parts."""
-
-    def _seal(self, parts: list[_Part]) -> list[_Part]:
-        """Ends the collection, and returns the parts whose producers have not failed meanwhile."""
-        if parts is self._parts:
-            self._parts = []
-        return [part for part in parts if not part[1].done()]
-
-    # A task that is cancelled before its start runs no `finally`.
-    def _on_sent(self, parts: list[_Part], _: object) -> None:
-        self._seal(parts)
-        for _, result in parts:
-            if not result.done():
-                result.set_result(None)
-
-    async def _exchange(self, parts: list[_Part], *, keeps_token: bool) -> None:
-        body = json.dumps([fields for fields, _ in parts], ensure_ascii=False, separators=(",", ":")).encode()
-        request = Request("POST", _PATH, JSON, body, keeps_token=keeps_token, is_once=True)
-        try:
-            response = await self.connection.request(request)
-            outcomes: Any = response.json("results")["results"]
-        except MainstemError:
-            return
-        if not isinstance(outcomes, list) or len(outcomes) != len(parts):
-            return
-        for (_, result), outcome in zip(parts, outcomes, strict=True):
-            status = outcome["status"]
-            if status == 503:
-                # A node without a leader would make the single request wait for the same time again.
-                self.connection.cluster.leave(response.node)
-            elif status in (200, 204) and not result.done():
-                headers = {"Stream-Next-Index": str(outcome.get("next_index", ""))}
-                if "duplicate" in outcome:
-                    headers["Stream-Duplicate"] = outcome["duplicate"]
-                result.set_result(Response(response.url, status, headers))
-
-
-class Direct(_Requests):
-    """Lets the calls of `append` in one turn of the event loop share a request, if a node grants a direct ticket."""
-
-    def __init__(self, connection: Connection) -> None:
-        super().__init__(connection)
+        self._is_possible = not cluster.has_stream_headers and not _PATH.startswith(cluster.base_path)
+        # The tickets for single streams, by `_key_of`. They take precedence over the direct ticket.
+        self._tickets: dict[tuple[str, str], _Ticket] = {}
+        self._direct: _Ticket | None = None
         # Without its own token, a client can have that of a proxy.
-        self.is_possible = self.is_possible and connection.cluster.has_token
-        self._ticket: str | None = None
-        self._renew_at = 0.0
-        self._calls = 0
-        # The callers of the last request can come back together, and the first one must wait for the others.
-        self._had_company = False
+        self._expects_direct = cluster.has_token
         # Ends with a request for a direct ticket.
         self._asking: asyncio.Event | None = None
+        self._calls = 0
+        self._is_busy = False
+        self._parts: list[_Part] = []
+        self._size = 0
+        self._timer: asyncio.Handle | None = None
+        self._lowered_max = self._pause = 0.0
+        self._lowered_until = self._paused_until = self._swept_at = -math.inf
+        self._sent_at = self._shared_at = self._tick_at = -math.inf
 
-    async def append(self, request: Request) -> Response:
-        """Sends an append without headers of its caller. A call that expects no company goes alone at once."""
-        headers = request.headers
-        fits = headers["Content-Type"] == JSON_TYPE and len(request.body) <= _PART_BYTES_MAX
-        # An impatient caller must not depend on the requests of others.
-        if not (self.is_possible and fits and headers.keys() <= _PART_HEADERS and seconds_max.get() == math.inf):
-            return await self.connection.stream(request)
-        self._calls += 1
-        try:
-            if self._asking and self._calls > _CALLS_ALONE_MAX:
-                await self._asking.wait()
-            if time.monotonic() >= self._renew_at:
-                return await self._ask(request)
-            if self._ticket and (self._calls > 1 or self._had_company) and not self.connection.is_closed:
-                stream = request.path.removeprefix(self.connection.cluster.base_path)
-                fields = _fields_of(stream, self._ticket, headers, request.body)
-                if response := await self.store(fields, len(request.body) + len(stream)):
-                    return response
-            return await self.connection.stream(request)
-        finally:
-            self._calls -= 1
+    @property
+    def bytes_max(self) -> float:
+        """Merged calls and shared requests grow up to this size. A larger message is sent alone."""
+        return self._lowered_max if time.monotonic() < self._lowered_until else _BYTES_MAX
 
-    async def _ask(self, request: Request) -> Response:
-        asked = asyncio.Event()
-        # A client that was refused before expects no ticket, so its calls do not wait.
-        if self._ticket or not self._renew_at:
-            self._asking = self._asking or asked
-        timer = self.connection.loop.call_later(_times.ASK_SECONDS, asked.set)
-        try:
-            asking = replace(request, headers={**request.headers, "Stream-Ticket": "new"})
-            response = await self.connection.stream(asking)
-            self._ticket, self._renew_at = _direct_ticket_of(response), time.monotonic() + _times.TICKET_SECONDS
-            return response
-        finally:
-            timer.cancel()
-            asked.set()
-            if self._asking is asked:
-                self._asking = None
-
-    async def _send(self, parts: list[_Part]) -> None:
-        waiting = self._seal(parts)
-        self._had_company = len(waiting) > 1
-        if self._had_company:
-            await self._exchange(waiting, keeps_token=False)
-            # The ticket can be invalid at this node. The appends that now go alone get a new one.
-            if not any(result.done() for _, result in waiting):
-                self._renew_at = time.monotonic()
-
-
-class Sharing(_Requests):
-    """Collects the appends of writers."""
-
-    def __init__(self, connection: Connection) -> None:
-        super().__init__(connection)
-        self._shared_at = -1.0
-        # The time at which the single requests so far would end at the rate `_SINGLES_PER_SECOND`.
-        self._singles_end = 0.0
-        self._tick_at = -1.0
+    def lower_limit(self, size: int) -> None:
+        """Lowers `bytes_max` for a while, because a node or a proxy has refused a request of this size."""
+        self._lowered_max = min(self.bytes_max, size / 2)
+        self._lowered_until = time.monotonic() + _times.UNSHARED_SECONDS_MAX
 
     def next_tick(self, *, is_first: bool) -> float:
         """Returns the seconds until this client sends its collected appends.
@@ -185,74 +104,177 @@ class Sharing(_Requests):
         its close.
         """
         now = time.monotonic()
-        if self._tick_at > now:
-            self._shared_at = self._tick_at  # Another writer waits for the same tick.
-        elif self._tick_at + _times.TICK_SECONDS > now:
-            self._tick_at += _times.TICK_SECONDS
-        else:
+        if self._tick_at + _times.TICK_SECONDS <= now:
             self._tick_at = now + _times.TICK_SECONDS if is_first else now
+        elif self._tick_at <= now:
+            self._tick_at += _times.TICK_SECONDS
         return self._tick_at - now
 
-    def count_single(self) -> bool:
-        """Reports whether single requests are so frequent that shared ones would save CPU time."""
-        now, burst_seconds = time.monotonic(), _SINGLES_AT_ONCE / _SINGLES_PER_SECOND
-        self._singles_end = min(max(self._singles_end, now) + 1 / _SINGLES_PER_SECOND, now + 2 * burst_seconds)
-        return self._singles_end > now + burst_seconds
-
     def is_active(self) -> bool:
-        """Reports whether other writers share requests, so that one more ticket is of use."""
+        """Reports whether writers have just shared a request."""
         return time.monotonic() - self._shared_at < _times.SHARING_SECONDS
 
-    async def _send(self, parts: list[_Part]) -> None:
-        await asyncio.sleep(_times.COLLECT_SECONDS)
-        if len(waiting := self._seal(parts)) > 1:
+    async def store(self, request: Request, *, can_wait: bool) -> Response:
+        """Sends an append. `can_wait` means that no caller awaits it, so it can wait for those of other streams."""
+        if not (self._is_possible and _fits_part(request)):
+            return await self.connection.stream(request)
+        self._calls += 1
+        self._is_busy = self._is_busy or self._calls > 1
+        try:
+            if self._asking and self._calls > _CALLS_ALONE_MAX and not request.keeps_token:
+                await self._asking.wait()
+            now = time.monotonic()
+            if self._is_busy and now >= self._paused_until:
+                own = self._tickets.get(_key_of(request)) if self._tickets else None
+                ticket = own if own and now < own.renew_at else self._direct
+                if not ticket or now >= ticket.renew_at:
+                    return await self._ask(request)
+                if ticket.text and (response := await self._add(request, ticket, can_wait=can_wait)):
+                    return response
+            return await self.connection.stream(request)
+        finally:
+            self._calls -= 1
+
+    async def _ask(self, request: Request) -> Response:
+        """Sends a single append that asks for tickets."""
+        renew_at, asked, timer = time.monotonic() + _times.TICKET_SECONDS, None, None
+        if self._expects_direct and not self._asking:
+            asked = self._asking = asyncio.Event()
+            timer = self.connection.loop.call_later(_times.ASK_SECONDS, asked.set)
+        try:
+            asking = replace(request, headers={**request.headers, "Stream-Ticket": "new"})
+            response = await self.connection.stream(asking)
+        finally:
+            if asked and timer:
+                timer.cancel()
+                asked.set()
+                self._asking = None
+        text = _direct_ticket_of(response) if self.connection.cluster.has_token else None
+        self._direct, self._expects_direct = _Ticket(text, renew_at) if text else None, bool(text)
+        if not text:
+            self._remember(request, _Ticket(response.headers.get("Stream-Ticket", ""), renew_at))
+        return response
+
+    def _remember(self, request: Request, ticket: _Ticket) -> None:
+        if (now := time.monotonic()) - self._swept_at > _times.TICKET_SECONDS:
+            self._swept_at = now
+            self._tickets = {key: kept for key, kept in self._tickets.items() if kept.renew_at > now}
+        self._tickets[_key_of(request)] = ticket
+
+    def _add(self, request: Request, ticket: _Ticket, *, can_wait: bool) -> asyncio.Future[Response | None]:
+        loop = self.connection.loop
+        size = (
+            len(request.body) + len(request.path) + len(request.headers.get("Stream-Message-Ids", "")) + _FIELDS_BYTES
+        )
+        if len(self._parts) == _PARTS_MAX or self._size + size > self.bytes_max:
+            self._flush()
+        seconds = self._sent_at + _times.COLLECT_SECONDS - time.monotonic() if can_wait else 0
+        if seconds <= 0 and isinstance(self._timer, asyncio.TimerHandle):
+            self._timer.cancel()
+            self._timer = None
+        if not self._timer:
+            self._timer = loop.call_later(seconds, self._flush) if seconds > 0 else loop.call_soon(self._flush)
+        self._parts.append(part := _Part(request, ticket, loop.create_future()))
+        self._size += size
+        return part.result
+
+    def _flush(self) -> None:
+        # The producer of a part can have failed meanwhile.
+        parts, size = [part for part in self._parts if not part.result.done()], self._size
+        if self._timer:
+            self._timer.cancel()
+        self._parts, self._size, self._timer = [], 0, None
+        self._is_busy, self._sent_at = self._calls > 1, time.monotonic()
+        if len(parts) > 1:
+            sent_at = time.time()
+            self.connection.start(self._send(parts, size, sent_at)).add_done_callback(partial(_abandon, parts, sent_at))
+        elif parts:
+            parts[0].result.set_result(None)
+
+    async def _send(self, parts: list[_Part], size: int, sent_at: float) -> None:
+        cluster, writers = self.connection.cluster, sum(part.request.keeps_token for part in parts)
+        fields = [_fields_of(part, cluster.base_path) for part in parts]
+        body = json.dumps(fields, ensure_ascii=False, separators=(",", ":")).encode()
+        request = Request("POST", _PATH, JSON, body, keeps_token=writers == len(parts), is_once=True)
+        request.is_urgent = writers > 0
+        try:
+            response = await self.connection.request(request)
+            outcomes: Any = response.json("results")["results"]
+            if not isinstance(outcomes, list) or [type(one) for one in outcomes] != [dict] * len(parts):
+                raise response.foreign()
+        except MainstemError as error:
+            if is_too_large(error):
+                self.lower_limit(size)
+            elif (now := time.monotonic()) >= self._paused_until:
+                self._pause = min(2 * self._pause or _times.UNSHARED_SECONDS, _times.UNSHARED_SECONDS_MAX)
+                self._paused_until = now + self._pause
+            for part in parts:
+                _hand_back(part, sent_at, error)
+            return
+        self._pause = 0
+        if writers > 1:
             self._shared_at = time.monotonic()
-        # A part that came back unsent would cost its writer the ticket.
-        if waiting:
-            await self._exchange(waiting, keeps_token=True)
+        for part, outcome in zip(parts, outcomes, strict=True):
+            status = outcome.get("status")
+            if status not in (200, 204):
+                reason = outcome.get("problem", {}).get("reason")
+                self._on_refusal(part, status, reason, response.node)
+                _hand_back(part, sent_at, MainstemError("", status=status, reason=reason))
+            elif not part.result.done():
+                headers = {"Stream-Next-Index": str(outcome.get("next_index", ""))}
+                if "duplicate" in outcome:
+                    headers["Stream-Duplicate"] = outcome["duplicate"]
+                part.result.set_result(Response(response.url, status, headers))
+
+    def _on_refusal(self, part: _Part, status: int, reason: str | None, node: int) -> None:
+        if status == 503:
+            # A node without a leader would make the single request wait for the same time again.
+            self.connection.cluster.leave(node)
+        elif reason == "NOT_ALLOWED" or (reason == "TICKET_INVALID" and not part.ticket.text.startswith("*")):
+            # A proxy sends this stream to another cluster, changes its name, or adds another credential for its path.
+            self._remember(part.request, _Ticket("", time.monotonic() + _times.UNSHARED_SECONDS_MAX))
+        elif reason in ("TICKET_INVALID", "TICKET_EXPIRED"):
+            part.ticket.renew_at = 0
 
 
-class Lane:
-    """The way of one writer into shared requests. It needs a ticket, which a node returns for a single append."""
-
-    def __init__(self, sharing: Sharing, path: str) -> None:
-        self.sharing = sharing
-        self._connection = sharing.connection
-        self._stream = path.removeprefix(self._connection.cluster.base_path)
-        self._ticket: str | None = None
-        self._renew_at = 0.0
-
-    def takes(self, size: int) -> bool:
-        """Reports whether an append of this size, without headers of its own, can be a part."""
-        is_valid = bool(self._ticket) and time.monotonic() < self._renew_at
-        return is_valid and 0 < size <= _PART_BYTES_MAX and not self._connection.is_closed
-
-    async def store(self, headers: Mapping[str, str], body: bytes) -> Response | None:
-        """Returns None if the caller must send the append alone."""
-        # Rules never apply to such a part, and release 0.7.0 refuses the field.
-        fields = _fields_of(self._stream, self._ticket, headers, body)
-        fields.pop("rules", None)
-        response = await self.sharing.store(fields, len(body) + len(self._stream))
-        if not response:
-            self._ticket, self._renew_at = None, time.monotonic() + _times.TICKET_SECONDS
-        return response
-
-    async def send_alone(self, request: Request, *, is_busy: bool) -> Response:
-        """Sends a single append, and asks for a ticket if one is of use."""
-        now, is_busy = time.monotonic(), self.sharing.count_single() or is_busy
-        if not (self.sharing.is_possible and now >= self._renew_at and (is_busy or self.sharing.is_active())):
-            return await self._connection.stream(request)
-        request.headers = {**request.headers, "Stream-Ticket": "new"}
-        response = await self._connection.stream(request)
-        self._ticket, self._renew_at = response.headers.get("Stream-Ticket"), now + _times.TICKET_SECONDS
-        return response
+def _hand_back(part: _Part, sent_at: float, error: MainstemError) -> None:
+    if not part.result.done():
+        if part.request.doubt:
+            part.request.doubt.note(sent_at, error)
+        part.result.set_result(None)
 
 
-def _fields_of(stream: str, ticket: str | None, headers: Mapping[str, str], body: bytes) -> dict[str, object]:
+# A task that is cancelled before its start runs no `finally`.
+def _abandon(parts: list[_Part], sent_at: float, _: object) -> None:
+    error = MainstemError("The shared request has ended without a result.")
+    for part in parts:
+        _hand_back(part, sent_at, error)
+
+
+def is_too_large(error: Exception) -> bool:
+    """Reports whether a node or a proxy has refused a request for the size of its body."""
+    return isinstance(error, MainstemError) and error.status == 413 and error.reason in (None, "BODY_TOO_LARGE")
+
+
+def _fits_part(request: Request) -> bool:
+    headers = request.headers
+    fits = headers["Content-Type"] == JSON_TYPE and 0 < len(request.body) <= _PART_BYTES_MAX
+    # An impatient caller must not depend on the requests of others.
+    return fits and headers.keys() <= _PART_HEADERS and (request.keeps_token or seconds_max.get() == math.inf)
+
+
+# A ticket for one stream is bound to a producer, to all temporary producers, or to appends with IDs.
+def _key_of(request: Request) -> tuple[str, str]:
+    id = request.headers.get("Producer-Id", "")
+    return TEMPORARY_PREFIX if id.startswith(TEMPORARY_PREFIX) else id, request.path
+
+
+def _fields_of(part: _Part, base_path: str) -> dict[str, object]:
+    request, headers, ticket = part.request, part.request.headers, part.ticket.text
     fields: dict[str, object] = {_FIELDS[name]: value for name, value in headers.items() if name in _FIELDS}
     if "producer_id" in fields:
         fields["producer_epoch"], fields["producer_seq"] = int(headers["Producer-Epoch"]), int(headers["Producer-Seq"])
-    return fields | {"stream": stream, "ticket": ticket, "body": body.decode()}
+    return fields | {"stream": request.path.removeprefix(base_path), "ticket": ticket, "body": request.body.decode()}
 
 
 # A proxy that adds no header has another port, or changes Connection, which is only for one hop.

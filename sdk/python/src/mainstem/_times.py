@@ -82,12 +82,17 @@ SLOT_WAIT_SECONDS_MAX = 0.5
 # Messages for which no user waits are collected for this time. Other readers are behind by half of it on average, and a
 # crash can lose all of it.
 TICK_SECONDS = 0.2
-# A shared request collects its parts for this time.
+# The time between two shared requests whose appends no caller awaits. An append waits for half of it on average.
 COLLECT_SECONDS = 0.02
-# For this time after a shared request, a further writer asks for a ticket.
+# A client counts as busy for this time after its writers have shared a request.
 SHARING_SECONDS = 1.0
-# A ticket is valid for 10 s. After a failure, a writer sends single appends for the same time.
+# After a failed shared request, appends go alone for this time. It doubles with each further failure.
+UNSHARED_SECONDS = 1.0
+UNSHARED_SECONDS_MAX = 60.0
+# A ticket is valid for 10 s.
 TICKET_SECONDS = 8.0
+# The nodes remember a temporary producer for 15 minutes. The rest is for a slow request and for their clocks.
+DOUBT_SECONDS = 300.0
 # A burst of appends waits at most this time for the response that can bring a direct ticket.
 ASK_SECONDS = 1.0
 # While the writers of a blocking client share requests, its loop takes their tokens at this interval.

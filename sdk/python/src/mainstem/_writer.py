@@ -16,7 +16,7 @@ from ._connection import NO_RULES, Request, Response, closed_client
 from ._labels import Labels, label_headers
 from ._messages import JSON_TYPE, array_of, body_of, checkpoint_headers, encode_as, is_json
 from ._producer import Producer, Stored, rejected
-from ._sharing import Lane, Sharing
+from ._sharing import Sharing
 from ._sources import pull
 from .errors import ClosedError, ConflictError, InvalidRequestError, LeaseExpiredError, MainstemError
 
@@ -66,9 +66,7 @@ class Writer:
     after a fork.
     """
 
-    def __init__(
-        self, sharing: Sharing, name: str, lease: Lease, put: Response, producer: dict[str, str] | None = None
-    ) -> None:
+    def __init__(self, sharing: Sharing, name: str, lease: Lease, put: Response) -> None:
         connection = sharing.connection
         self.name: str = name
         """The name of the stream."""
@@ -91,14 +89,16 @@ class Writer:
         # These headers of all requests keep the writer away from a later stream with the same name.
         self._binding = {"Stream-Incarnation": incarnation} if incarnation else NO_RULES
         self._producer = Producer(
-            connection,
-            self._path,
-            headers={**self._binding, "Producer-Id": str(uuid.uuid4()), "Producer-Epoch": "0", **(producer or {})},
+            sharing,
+            name,
             on_idle=self._on_idle,
+            binding=self._binding,
             explain=self._explain,
-            lane=Lane(sharing, self._path) if is_json(lease.content_type) else None,
             content_type=lease.content_type,
         )
+        # A stream keeps the producer of its creator, which reveals a gap after a restore. Later writers would pile up.
+        if put.status == 201:
+            self._producer.identity = str(uuid.uuid4()), 0
         # `InnerWriter` sets these three.
         self._on_abort: Callable[[], None] = lambda: None
         self._failure_labels: Labels | None = None
@@ -134,8 +134,9 @@ class Writer:
         ```
 
         A writer sends its first message at once. Messages written while a request is in flight are batched into the
-        next one. If a client's writers together need more than 1,000 requests per second, a message can wait up to
-        half a second. Use more processes if this delay matters.
+        next one. A message that you do not await can wait 20 ms to share a request with other writers. If a client's
+        writers together need more than 1,000 requests per second, it can wait up to half a second. Use more processes
+        if this delay matters.
 
         Args:
             checkpoint: Names this message's position, so that a [read can start there](#checkpoint-of-messages).
@@ -453,7 +454,7 @@ class InnerWriter(Writer):
 
     def share_producer(self, id: str, epoch: int) -> None:
         """Call it before the first append. A writer with this ID and a higher epoch then fences this one."""
-        self._producer._headers = {**self._binding, "Producer-Id": id, "Producer-Epoch": str(epoch)}
+        self._producer.identity = id, epoch
         self._can_be_fenced = True
 
     def collect(self) -> None:

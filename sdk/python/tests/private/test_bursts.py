@@ -73,7 +73,7 @@ async def test_a_burst_continues_after_its_stream_was_deleted(
     async def interfere(self: Connection, request: Request) -> Response:
         if request.method == "POST" and not later:
             later.append(asyncio.create_task(client.append(name, 2, create=True)))
-        if request.headers.get("Producer-Seq") == "1":
+        if request.body == b"[2]":
             await other.delete(name)
             if is_recreated:
                 await other.create(name)

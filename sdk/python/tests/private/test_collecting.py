@@ -71,7 +71,7 @@ async def test_two_answers_share_one_request(
     connect: Connect, proxy: Proxy, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # An append that lasts longer than a tick would be a pause, after which the writers get different ticks.
-    monkeypatch.setattr(_sharing, "time", SimpleNamespace(monotonic=lambda: 1000.0))
+    monkeypatch.setattr(_sharing, "time", SimpleNamespace(monotonic=lambda: 1000.0, time=time.time))
     times.change(collect=0.5)
     client, count = connect(proxy.url), 0
     writers = [await inner_writer(client, f"{name}/{i}", **LEASE) for i in range(2)]

@@ -5,7 +5,9 @@ from collections.abc import Callable
 import pytest
 from aiohttp import web
 
-from mainstem import ClosedError, Mainstem, _connection, _sharing
+from mainstem import ClosedError, Mainstem, _connection
+from mainstem._connection import JSON, Request, Response
+from mainstem._sharing import Sharing, _Ticket
 
 import times
 from cluster import Cluster
@@ -95,11 +97,11 @@ async def test_falls_back_to_single_appends(connect: Connect, proxy: Proxy, name
         results = {
             "other JSON": [None] * len(await request.json()),
             "short": [{"status": 200}],
-            "invalid tickets": [{"status": 403}] * len(await request.json()),
+            "invalid tickets": [{"status": 403, "problem": {"reason": "TICKET_INVALID"}}] * len(await request.json()),
         }
         return web.json_response({"results": results[fault]})
 
-    times.change(ticket=1000)
+    times.change(ticket=1000, unshared=1000, unshared_max=1000)
     proxy.handle = handle
     answers = await Answers(connect(proxy.url), name).start()
     await answers.write_until(lambda: answers.count >= 8 and shared(proxy))
@@ -128,18 +130,14 @@ async def test_a_killed_node_loses_no_part(connect: Connect, fragile_cluster: Cl
         await answers.check()
 
 
-@pytest.mark.parametrize("cause", ["no ticket", "header", "large", "idle"])
-async def test_sends_no_shared_request(
-    connect: Connect, proxy: Proxy, name: str, cause: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.mark.parametrize("cause", ["no ticket", "header", "large"])
+async def test_sends_no_shared_request(connect: Connect, proxy: Proxy, name: str, cause: str) -> None:
     async def hide_tickets(request: web.BaseRequest) -> web.StreamResponse:
         headers = {key: value for key, value in request.headers.items() if key != "Stream-Ticket"}
         return await proxy.forward(request.clone(headers=headers))
 
     if cause == "no ticket":
         proxy.handle = hide_tickets
-    if cause == "idle":
-        monkeypatch.setattr(_connection.Connection, "next_slot", lambda *_: 0)
     client = connect(proxy.url, headers={"stream-rules": "none"} if cause == "header" else {})
     answers = await Answers(client, name, "x" * (20_000 if cause == "large" else 1)).start()
     await answers.write_until(lambda: answers.count == 5)
@@ -147,9 +145,19 @@ async def test_sends_no_shared_request(
     assert not shared(proxy)
 
 
+async def test_appends_without_company_ask_for_no_ticket(connect: Connect, proxy: Proxy, name: str) -> None:
+    for writer in 3 * (await Answers(connect(proxy.url), name).start()).writers:
+        await until(writer.write(0).done)
+    assert not [request for request in proxy.requests if "Stream-Ticket" in request.headers]
+
+
+def add_part(sharing: Sharing, size: int) -> asyncio.Future[Response | None]:
+    return sharing._add(Request("POST", "/s", JSON, b"1" * size), _Ticket("t", 0), can_wait=False)
+
+
 async def test_a_request_keeps_the_limits_of_the_nodes(connect: Connect, proxy: Proxy) -> None:
     sharing = connect(proxy.url)._local.sharing
-    for count, size, want in (600, 1, [88, 256, 256]), (40, 16 * 1024, [8, 16, 16]):
+    for count, size, want in (600, 1, [88, 256, 256]), (18, 16 * 1024, [4, 7, 7]):
         sizes = []
 
         async def handle(request: web.BaseRequest, sizes: list[int] = sizes) -> web.StreamResponse:
@@ -157,7 +165,7 @@ async def test_a_request_keeps_the_limits_of_the_nodes(connect: Connect, proxy: 
             return web.Response(status=404)
 
         proxy.handle = handle
-        assert await asyncio.gather(*(sharing.store({}, size) for _ in range(count))) == [None] * count
+        assert await asyncio.gather(*(add_part(sharing, size) for _ in range(count))) == [None] * count
         assert sorted(sizes) == want
 
 
@@ -176,23 +184,21 @@ async def test_closing_the_client_ends_the_waiting_parts(connect: Connect, proxy
 async def test_a_cancelled_request_takes_no_further_parts(connect: Connect, has_begun: bool) -> None:
     sharing = connect()._local.sharing
     before = asyncio.all_tasks()
-    first = sharing.store({}, 1)
-    if has_begun:
+    parts = [add_part(sharing, 1) for _ in range(2)]
+    for _ in range(1 + has_begun):
         await asyncio.sleep(0)
     # An application can cancel all tasks, and then use the loop and the client again.
-    (task,) = asyncio.all_tasks() - before
-    task.cancel()
-    await asyncio.wait([task])
-    assert await asyncio.wait_for(asyncio.gather(first, sharing.store({}, 1)), 30) == [None, None]
+    tasks = asyncio.all_tasks() - before
+    for task in tasks:
+        task.cancel()
+    await asyncio.wait(tasks)
+    assert await asyncio.wait_for(asyncio.gather(*parts, add_part(sharing, 1)), 30) == [None] * 3
 
 
-async def test_frequent_appends_are_shared_without_a_wait_for_slots(
+async def test_concurrent_appends_are_shared_without_a_wait_for_slots(
     connect: Connect, proxy: Proxy, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(_connection.Connection, "next_slot", lambda *_: 0)
-    monkeypatch.setattr(_sharing, "_SINGLES_PER_SECOND", 0.001)
-    monkeypatch.setattr(_sharing, "_SINGLES_AT_ONCE", 3 * WRITERS)
     answers = await Answers(connect(proxy.url), name).start()
     await answers.write_until(lambda: shared(proxy))
-    assert answers.count > 3
     await answers.check()

@@ -134,6 +134,17 @@ def shared_cluster() -> Cluster:
     return cluster
 
 
+def single_node(directory: Path, settings: str) -> Node:
+    """Starts a node without access control, with these settings in TOML. The caller kills it."""
+    (directory / "node.toml").write_text(settings)
+    address, peer, gossip = (free_address() for _ in range(3))
+    flags = [f"--addr={address}", f"--peer-addr={peer}", f"--gossip-addr={gossip}"]
+    flags += [f"--config={directory / 'node.toml'}", f"--data-dir={directory / 'data'}"]
+    node = Node("single", f"http://{address}", [PROGRAM, "serve", *flags], directory / "node.log")
+    node.start()
+    return node
+
+
 def _node(name: str, directory: Path, gossip: str, join: list[str]) -> Node:
     address = free_address()
     flags = {
