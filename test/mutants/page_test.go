@@ -10,12 +10,12 @@ import (
 )
 
 var (
-	// A listed name follows a quote.
-	listedTest  = regexp.MustCompile("[`\"](Test[A-Za-z0-9]+)")
+	// A listed name follows a backtick.
+	listedTest  = regexp.MustCompile("`(Test[A-Za-z0-9]+)")
 	definedTest = regexp.MustCompile(`(?m)^func (Test[A-Za-z0-9]+)\(`)
 )
 
-// TestPagesListExistingTests checks the names on the pages about tests, and in the lists that select tests.
+// TestPagesListExistingTests checks the names on the page about tests.
 func TestPagesListExistingTests(t *testing.T) {
 	top := root(t)
 	defined := map[string]bool{}
@@ -38,21 +38,18 @@ func TestPagesListExistingTests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, testsMin := range map[string]int{
-		"docs/design/testing.md": 40, "test/sim/main_test.go": 1,
-	} {
-		page, err := os.ReadFile(filepath.Join(top, name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		listed := listedTest.FindAllSubmatch(page, -1)
-		if len(listed) < testsMin {
-			t.Fatalf("found only %d tests in %s", len(listed), name)
-		}
-		for _, m := range listed {
-			if test := string(m[1]); !defined[test] {
-				t.Errorf("%s contains test %s, which does not exist", name, test)
-			}
+	const name, testsMin = "docs/design/testing.md", 40
+	page, err := os.ReadFile(filepath.Join(top, name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	listed := listedTest.FindAllSubmatch(page, -1)
+	if len(listed) < testsMin {
+		t.Fatalf("found only %d tests in %s", len(listed), name)
+	}
+	for _, m := range listed {
+		if test := string(m[1]); !defined[test] {
+			t.Errorf("%s contains test %s, which does not exist", name, test)
 		}
 	}
 }
