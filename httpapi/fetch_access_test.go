@@ -16,7 +16,7 @@ func (g *testGroup) withKey(scopes, streams string) *testGroup {
 }
 
 func TestFetchPermissions(t *testing.T) {
-	for _, config := range []string{fetchGroup, wakeGroup, protectedGroup} {
+	for _, config := range []string{fetchGroup, wakeGroup} {
 		withGroup(t, config, func(g *testGroup) {
 			g.write("a", "0")
 			g.withKey("subscribe read", "*").fetch("w").has("a 0-1 [0]")
@@ -32,17 +32,14 @@ func TestFetchPermissions(t *testing.T) {
 }
 
 func TestAClaimNeedsSubscribe(t *testing.T) {
-	for _, config := range []string{wakeGroup, protectedGroup} {
-		withGroup(t, config, func(g *testGroup) {
-			do(g.s, "PUT", groupPath, wakeGroup).want(g, 200)
-			do(g.s, "PUT", groupPath, protectedGroup).want(g, 200)
-			g.withKey("read", "**").post("claim", `{"worker":"w"}`).want(g, 403)
-			g.withKey("subscribe", "*").post("claim", `{"worker":"w"}`).want(g, 409) // Nothing is pending.
-			g.withKey("admin", "**").post("claim", `{"worker":"w"}`).want(g, 409)
-			service := (&fakeAuthService{}).authenticator(g.T, "X-Admin")
-			g.through(httpapi.Config{Authenticator: service}, "Cookie", "session=alice").post("claim", `{"worker":"w"}`).want(g, 403)
-		})
-	}
+	withGroup(t, wakeGroup, func(g *testGroup) {
+		do(g.s, "PUT", groupPath, wakeGroup).want(g, 200)
+		g.withKey("read", "**").post("claim", `{"worker":"w"}`).want(g, 403)
+		g.withKey("subscribe", "*").post("claim", `{"worker":"w"}`).want(g, 409) // Nothing is pending.
+		g.withKey("admin", "**").post("claim", `{"worker":"w"}`).want(g, 409)
+		service := (&fakeAuthService{}).authenticator(g.T, "X-Admin")
+		g.through(httpapi.Config{Authenticator: service}, "Cookie", "session=alice").post("claim", `{"worker":"w"}`).want(g, 403)
+	})
 }
 
 func TestWorkersWithoutAPatternNeedSubscribeOnEachStream(t *testing.T) {

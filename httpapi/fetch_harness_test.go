@@ -52,9 +52,6 @@ const (
 	// These subscriptions have the default lease of 30 seconds.
 	fetchGroup = `{"type":"fetch","pattern":"*","wake_on":["append","close"]}`
 	wakeGroup  = `{"type":"pull-wake","pattern":"*","wake_stream":"wakes/g"}`
-
-	// The libraries of 0.7.0 send this field.
-	protectedGroup = `{"type":"pull-wake","pattern":"*","wake_stream":"wakes/g","require_subscribe":true}`
 )
 
 // testGroup is a client of the subscription "g".

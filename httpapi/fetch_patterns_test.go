@@ -102,6 +102,25 @@ func TestAChangeOfPatternsKeepsTheCursors(t *testing.T) {
 	}
 }
 
+func TestAMisspeltFieldIsRefused(t *testing.T) {
+	withGroup(t, `{"type":"fetch","pattern":"a/*"}`, func(g *testGroup) {
+		g.write("a/1", "0")
+		g.wantText(do(g.s, "PUT", subscriptionsPath+"new", `{"type":"fetch","pattern":"a/*","excludes":["a/1"]}`),
+			400, `unknown field "excludes"`)
+		for action, members := range map[string]string{
+			"patterns": `"patterns":["**"],"from":"now","excludes":["b"]`,
+			"rewind":   `"all":true,"ofset":"time:2026-12-26T10:00:00Z"`,
+			"skip":     `"stream":"a/1","offset":"now","dry_run":true`,
+			"lease":    `"lease_ttl_ms":5000,"worker":"w"`,
+			"streams":  `"streams":["b"],"from":"start"`,
+			"webhook":  `"url":"https://example.com/","secret":"s"`,
+		} {
+			g.wantText(g.post(action, "{"+members+"}"), 400, "unknown field")
+		}
+		g.equal(g.drain(), "[a/1 0-1 [0]]")
+	})
+}
+
 func TestOnlyAChangeThatDropsCursorsNeedsConfirmation(t *testing.T) {
 	for list, want := range map[string]int{
 		`["**"]`:                      204,
@@ -177,7 +196,7 @@ func TestLongWalksStayInTheirStreams(t *testing.T) {
 			creations = append(creations, create(stream.Name(fmt.Sprintf("%c/%d", 'a'+i%3, i)), jsonType, "[0]"))
 		}
 		g.n.apply(true, creations...)
-		g.post("patterns", `{"patterns":["a/*","c/*"],"from":"start"}`).want(g, 204)
+		g.post("patterns", `{"patterns":["a/*","c/*"],"from":"start","drop_cursors":true}`).want(g, 204)
 		g.equal(g.subscription().Pending, 600)
 		g.post("skip", `{"prefix":"a/","offset":"now"}`).want(g, 204)
 		left := g.drain()

@@ -32,7 +32,11 @@ func TestSubscriptionPermissions(t *testing.T) {
 		"q": "GET", "h": "GET", "p/streams": "POST", "p/streams/x": "DELETE", "h/claim": "POST", "none/claim": "POST",
 		"x/y/claim": "POST", "p/skip": "POST", "h/webhook": "POST",
 	} {
-		worker(method, subscriptionsPath+path, `{"streams":["events/z"],"worker":"w"}`).want(t, 403)
+		body := `{"streams":["events/z"]}`
+		if strings.HasSuffix(path, "/claim") {
+			body = `{"worker":"w"}`
+		}
+		worker(method, subscriptionsPath+path, body).want(t, 403)
 	}
 	worker("GET", "/v1/stream/__ds/subscriptions", "").want(t, 403)
 	worker("GET", "/v1/stream/__ds/jwks.json", "").want(t, 200)
@@ -193,8 +197,11 @@ func TestSubscriptionQuotas(t *testing.T) {
 			Subscriptions: n, Webhooks: k, Authenticator: authenticator, ClientSubscriptionsMax: 2, StreamSubscriptionsMax: 3,
 		})
 		return func(method, path, streams string) *response {
-			return do(s, method, subscriptionsPath+path,
-				`{"type":"webhook","streams":[`+streams+`],"webhook":{"url":"https://h.example/x"}}`, "Authorization", key)
+			members := `"streams":[` + streams + "]"
+			if method == "PUT" {
+				members += `,"type":"webhook","webhook":{"url":"https://h.example/x"}`
+			}
+			return do(s, method, subscriptionsPath+path, "{"+members+"}", "Authorization", key)
 		}
 	}
 	client, admin := with("subscribe"), with("admin")

@@ -13,6 +13,7 @@ import (
 
 	"mainstem/cluster"
 	"mainstem/httpapi/adminapi/wire"
+	"mainstem/httpapi/body"
 	"mainstem/httpapi/problem"
 )
 
@@ -66,16 +67,22 @@ func clusterRoutes(c Cluster, t Tier) []route {
 	}
 }
 
+// readKnownFields reads an optional body. It refuses a misspelt field, which could let a change apply to another node or cluster.
+func readKnownFields(w http.ResponseWriter, r *http.Request, into any) error {
+	text, err := io.ReadAll(http.MaxBytesReader(w, r.Body, bodyBytesMax))
+	if err != nil || len(text) == 0 {
+		return err
+	}
+	if err := body.DecodeKnownFields(text, into); err != nil {
+		return fmt.Errorf("the body is not valid JSON for this request: %w", err)
+	}
+	return nil
+}
+
 // readChange reads the optional body of a request.
 func readChange(w http.ResponseWriter, r *http.Request) (q wire.Change, err error) {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, bodyBytesMax))
-	if err != nil {
+	if err := readKnownFields(w, r, &q); err != nil {
 		return q, err
-	}
-	if len(body) > 0 {
-		if err := json.Unmarshal(body, &q); err != nil {
-			return q, fmt.Errorf("the body is not valid JSON: %w", err)
-		}
 	}
 	if r.URL.Path == wire.JoinPath && !isAddress(q.Address) {
 		return q, fmt.Errorf("address %q is not HOST:PORT", q.Address)

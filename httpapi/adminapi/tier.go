@@ -182,7 +182,7 @@ func tierChangeRoutes(log TierLog, c Cluster) []route {
 
 func readTierChange(w http.ResponseWriter, r *http.Request, clusterID string) (stream.TierOperation, error) {
 	var q wire.TierChange
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, bodyBytesMax)).Decode(&q); err != nil {
+	if err := readKnownFields(w, r, &q); err != nil {
 		return nil, err
 	}
 	if q.ClusterID != "" && q.ClusterID != clusterID {

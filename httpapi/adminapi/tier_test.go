@@ -138,7 +138,7 @@ func TestOnlyASentBackupWithArchivedDataKeepsAHold(t *testing.T) {
 
 func TestInvalidTierChangesAreRejected(t *testing.T) {
 	for _, body := range []string{"", "{}", `{"mode":"resuming"}`, `{"mode":"off","release":"h"}`,
-		`{"release":"h","cluster_id":"c2"}`, `{"release":"` + strings.Repeat("h", 256) + `"}`,
+		`{"release":"h","cluster_id":"c2"}`, `{"release":"h","cluster":"c2"}`, `{"release":"` + strings.Repeat("h", 256) + `"}`,
 		strings.Repeat(" ", bodyBytesMax) + `{"mode":"off"}`} {
 		post(func(w http.ResponseWriter, r *http.Request) {
 			if got, err := readTierChange(w, r, "c1"); err == nil {

@@ -1,14 +1,13 @@
 package subscriptions
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"math"
 	"strings"
 	"time"
 
 	"mainstem/httpapi/admit"
+	"mainstem/httpapi/body"
 	"mainstem/httpapi/request"
 	"mainstem/stream"
 	"mainstem/stream/subs"
@@ -48,18 +47,14 @@ type leaseAck struct {
 
 // parseFetch refuses unknown members, because a misspelt keep or error would silently end a lease.
 func parseFetch(c *request.Context) (*fetchRequest, error) {
-	body, err := readJSON(c, fetchBodyMax)
+	text, err := readJSON(c, fetchBodyMax)
 	if err != nil {
 		return nil, err
 	}
 	q := &fetchRequest{MaxStreams: defaultStreams, MaxMessages: defaultMessages, Wait: math.MaxUint32}
-	d := json.NewDecoder(bytes.NewReader(body))
-	d.DisallowUnknownFields()
-	switch err := d.Decode(q); {
+	switch err := body.DecodeKnownFields(text, q); {
 	case err != nil:
 		return nil, invalidJSON(err)
-	case len(bytes.TrimSpace(body[d.InputOffset():])) > 0:
-		return nil, invalidRequest("the body continues after its JSON object; send one object")
 	case q.MaxStreams < 0 || q.MaxStreams > subs.StreamsMax:
 		return nil, invalidRequest("max_streams is out of range; use a whole number from 0 to 1000")
 	case q.MaxMessages < 1 || q.MaxMessages > messagesMax:
@@ -182,8 +177,8 @@ func whyNoIndexes(err error) string {
 	case errors.Is(err, stream.ErrAwaitsNumbers):
 		return "the messages of the stream have no indexes yet; they get them shortly after the upgrade"
 	case errors.Is(err, &stream.Rejection{Code: stream.NoNumbers}):
-		return "the stream is compacted, so consumers cannot read it; delete it and keep such streams outside the pattern, " +
-			"or run `mainstem subscription skip ID STREAM --offset now` after each write"
+		return "the stream is compacted, so consumers cannot read it; exclude it with `mainstem subscription set-patterns`, " +
+			"which asks before it drops the stream's backlog"
 	}
 	return ""
 }

@@ -15,8 +15,7 @@ import (
 	"mainstem/stream/subs"
 )
 
-// subscriptionRequest is the body of a PUT (§6.2). Unknown members are ignored, like in the
-// reference server.
+// subscriptionRequest is the body of a PUT (§6.2).
 type subscriptionRequest struct {
 	Type    string   `json:"type"`
 	Pattern string   `json:"pattern"`

@@ -217,13 +217,21 @@ func invalidRequest(detail string) error {
 	return &subs.Rejection{Code: subs.InvalidRequest, Detail: detail}
 }
 
-// parseJSON parses the body of a request.
+// parseJSON parses the body of a request, and refuses unknown members.
 func parseJSON(c *request.Context, into any) error {
-	body, err := readJSON(c, subscriptionBodyMax)
+	return parseWith(body.DecodeKnownFields, c, into)
+}
+
+// parseWorkerJSON ignores unknown members, because the protocol's workers can send back those of a wake. A misspelt member
+// of a claim or an acknowledgement loses nothing: the request fails, or the data stays pending.
+func parseWorkerJSON(c *request.Context, into any) error { return parseWith(json.Unmarshal, c, into) }
+
+func parseWith(decode func(text []byte, into any) error, c *request.Context, into any) error {
+	text, err := readJSON(c, subscriptionBodyMax)
 	if err != nil {
 		return err
 	}
-	if err := json.Unmarshal(body, into); err != nil {
+	if err := decode(text, into); err != nil {
 		return invalidJSON(err)
 	}
 	return nil

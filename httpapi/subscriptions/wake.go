@@ -46,7 +46,7 @@ func (a *API) claim(c *request.Context, id subs.ID) error {
 	var q struct {
 		Worker string `json:"worker"`
 	}
-	if err := parseJSON(c, &q); err != nil {
+	if err := parseWorkerJSON(c, &q); err != nil {
 		return err
 	}
 	worker, rejection := subs.ParseWorker(q.Worker)
@@ -158,7 +158,7 @@ func (a *API) parseWakeRequest(c *request.Context, id subs.ID, kind subs.Kind) (
 	if generation, err = a.Webhooks.VerifyToken(r.Context(), token, sub.Number); err != nil {
 		return nil, 0, q, signingKeyError(err)
 	}
-	err = parseJSON(c, &q)
+	err = parseWorkerJSON(c, &q)
 	return sub, generation, q, err
 }
 

@@ -2,12 +2,20 @@
 import type { ConnectionOptions } from "./connection.ts"
 import { batchConsumerOf, consume, consumerOf, webhook } from "./consumer/consume.ts"
 import type { MessageHandler, MessageInfo } from "./consumer/handler.ts"
-import type { BatchOptions, ConsumeOptions, WebhookOptions } from "./consumer/options.ts"
+import {
+  type BatchOptions,
+  batchOptions,
+  type ConsumeOptions,
+  consumeOptions,
+  type WebhookOptions,
+  webhookOptions,
+} from "./consumer/options.ts"
 import { ConflictError, ignore, ignoreExisting, InvalidRequestError, NotFoundError } from "./errors.ts"
 import { checkedHeaders, contentTypeOf } from "./headers.ts"
 import { labelHeaders, type Labels } from "./labels.ts"
 import { escapeId } from "./message-ids.ts"
 import { canonicalName, escapeName } from "./names.ts"
+import { checkOptionNames, type OptionNames } from "./option-names.ts"
 import { bodyOf, isJson, isTextOrBytes, jsonType } from "./payload.ts"
 import { encode, encodeAll, headersOf, Producer, type WriteOptions } from "./producer.ts"
 import { type Abortable, infoOf, listPath, noRules, Reader, type StreamInfo } from "./reader.ts"
@@ -108,6 +116,25 @@ export interface Deletion {
   eraseId: number | undefined
 }
 
+const createOptions: OptionNames<CreateOptions> = { contentType: true, ttlSeconds: true, labels: true, headers: true }
+const writerOptions: OptionNames<CreateOptions & LeaseOptions> = {
+  ...createOptions,
+  leaseSeconds: true,
+  will: true,
+  isQuiet: true,
+  attempt: true,
+}
+const appendOptions: OptionNames<AppendOptions> = {
+  create: true,
+  id: true,
+  contentType: true,
+  headers: true,
+  labels: true,
+  checkpoint: true,
+  collect: true,
+}
+const deleteOptions: OptionNames<DeleteOptions> = { erase: true, dryRun: true, blockSeconds: true, signal: true }
+
 interface DeletionPage {
   deleted: number
   size_bytes: number
@@ -136,6 +163,7 @@ export class Mainstem extends Reader {
    * the same configuration, and throws a `ConflictError` if the existing stream is closed or configured differently.
    */
   async create(name: string, options: CreateOptions = {}): Promise<StreamInfo> {
+    checkOptionNames("create", options, createOptions)
     return infoOf(await this.#put(name, options))
   }
 
@@ -144,6 +172,7 @@ export class Mainstem extends Reader {
    * writer continues it. It takes the same options as `mainstem.create`, plus `leaseSeconds` and `will`.
    */
   async writer<T = unknown>(name: string, options: CreateOptions & LeaseOptions = {}): Promise<Writer<T>> {
+    checkOptionNames("writer", options, writerOptions)
     const response = await this.#put(name, options, leaseHeaders(options, contentTypeOf(options)))
     return new Writer(this.connection, this.#sharing, name, options, response)
   }
@@ -171,6 +200,8 @@ export class Mainstem extends Reader {
    */
   async appendAll(name: string, messages: unknown[], options: AppendOptions = {}): Promise<number | undefined> {
     const settings = options.create === true ? {} : options.create || undefined
+    checkOptionNames("append", options, appendOptions)
+    checkOptionNames("create", settings ?? {}, createOptions)
     const contentType = contentTypeOf(options, settings ? contentTypeOf(settings) : jsonType)
     // With only a header, other values remain a JSON array, as programs for types such as application/ld+json expect.
     const hasOption = options.contentType ?? settings?.contentType
@@ -244,6 +275,7 @@ export class Mainstem extends Reader {
       key?: string
     } = {},
   ): Promise<void> {
+    checkOptionNames("delete", options, { key: true } satisfies OptionNames<typeof options>)
     const { key } = options
     const trim = { "Stream-Earliest-Offset": `through:${key}`, "Stream-Delete-If-Empty": "true" }
     const init = key === undefined ? { method: "DELETE" } : { method: "PATCH", headers: checkedHeaders(trim) }
@@ -261,6 +293,7 @@ export class Mainstem extends Reader {
    * The counts omit streams that were deleted by a request whose response was lost.
    */
   async deletePrefix(prefix: string, options: DeleteOptions = {}): Promise<Deletion> {
+    checkOptionNames("deletePrefix", options, deleteOptions)
     if (!options.erase || options.dryRun || options.blockSeconds !== undefined)
       return this.#deletePrefix(prefix, options)
     // An erase without a block catches most late streams, but not all. It waits for the streams that this client is
@@ -340,6 +373,7 @@ export class Mainstem extends Reader {
     handler: MessageHandler<T>,
     options: ConsumeOptions = {},
   ): Promise<void> {
+    checkOptionNames("consume", options, consumeOptions)
     await consume(consumerOf(this.connection, name, handler, options), pattern, options)
   }
 
@@ -367,6 +401,7 @@ export class Mainstem extends Reader {
     handler: (messages: T[], infos: MessageInfo[]) => unknown,
     options: BatchOptions = {},
   ): Promise<void> {
+    checkOptionNames("consumeBatches", options, batchOptions)
     await consume(batchConsumerOf(this.connection, name, handler, options), pattern, options)
   }
 
@@ -387,6 +422,7 @@ export class Mainstem extends Reader {
     handler: MessageHandler<T>,
     options: WebhookOptions = {},
   ): (request: WebhookRequest) => Promise<Response> {
+    checkOptionNames("webhook", options, webhookOptions)
     return webhook(consumerOf(this.connection, name, handler, options), this.#webhooks, options)
   }
 

@@ -281,3 +281,24 @@ for (const [pattern, exclude, sent] of [
     assert.deepEqual(body, { type: "fetch", ...sent, wake_on: ["append"], lease_ttl_ms: 30_000, from: "start" })
   })
 }
+
+it("a misspelt option is refused before any request", async () => {
+  const mainstem = new Mainstem({
+    url: "http://127.0.0.1:1",
+    fetch: () => Promise.resolve(new Response("", { status: 400 })),
+  })
+  const calls: Record<string, (options: object) => unknown> = {
+    excludes: (options) => mainstem.consume("c", "*", () => {}, options),
+    batch_size: (options) => mainstem.consumeBatches("c", "*", () => {}, options),
+    timeout: (options) => mainstem.webhook("c", () => {}, options),
+    ttl: (options) => mainstem.create("a", options),
+    ttlSecs: (options) => mainstem.append("a", 1, { create: options }),
+    lease: (options) => mainstem.writer("a", options),
+    ID: (options) => mainstem.append("a", 1, options),
+    keys: (options) => mainstem.delete("a", options),
+    dryrun: (options) => mainstem.deletePrefix("a/", options),
+  }
+  for (const [name, call] of Object.entries(calls)) {
+    await assert.rejects(async () => await call({ [name]: 1 }), new RegExp(`has no option ${name}\\.`))
+  }
+})

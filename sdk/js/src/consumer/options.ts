@@ -1,4 +1,5 @@
 // The options of `consume` and `webhook`.
+import type { OptionNames } from "../option-names.ts"
 import type { MessageInfo } from "./handler.ts"
 
 /** The options that `mainstem.consume` and `mainstem.webhook` share. */
@@ -98,3 +99,16 @@ export interface WebhookOptions extends HandlerOptions {
    */
   seconds?: number
 }
+
+const handlerOptions: OptionNames<HandlerOptions> = { concurrency: true, timeoutSeconds: true, onError: true }
+export const consumeOptions: OptionNames<ConsumeOptions> = {
+  ...handlerOptions,
+  exclude: true,
+  shared: true,
+  from: true,
+  wakeOn: true,
+  leaseSeconds: true,
+  signal: true,
+}
+export const batchOptions: OptionNames<BatchOptions> = { ...consumeOptions, batchSize: true, streamsPerCall: true }
+export const webhookOptions: OptionNames<WebhookOptions> = { ...handlerOptions, seconds: true }
