@@ -3192,6 +3192,15 @@ components:
         total: {type: integer, format: int64, description: 'All subscriptions, also those that work.'}
         count: {type: integer, format: int64}
         oldest: {type: array, items: {$ref: '#/components/schemas/FailingSubscription'}}
+        loss_count: {type: integer, format: int64, description: The subscriptions that have lost unhandled data within a day.}
+        losses: {type: array, items: {$ref: '#/components/schemas/SubscriptionLoss'}}
+    SubscriptionLoss:
+      type: object
+      required: [id, bytes, at]
+      properties:
+        id: {type: string}
+        bytes: {type: integer, format: int64, description: All data that the subscription has lost since its creation.}
+        at: {type: string, format: date-time, description: The last loss.}
     FailingSubscription:
       type: object
       required: [id, reason, failures]

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"mainstem/cluster/doctor"
 	"mainstem/stream/subs"
@@ -21,6 +22,7 @@ func (c *Collector) failingSubscriptions(ctx context.Context) *doctor.FailingSub
 	webhookErrors := sync.OnceValue(func() map[uint64]string { return c.DeliveryErrors(ctx) })
 	c.cfg.EachSubscription(func(s *subs.Subscription) bool {
 		failing.Total++
+		addRecentLoss(failing, s)
 		deliveryFails := s.Failed && (s.Pending > 0 || s.WakeID != "") // Without work, no delivery would end the failure.
 		if !deliveryFails && s.Group.FailingLinks == 0 {
 			return true
@@ -38,4 +40,15 @@ func (c *Collector) failingSubscriptions(ctx context.Context) *doctor.FailingSub
 		return true
 	})
 	return failing
+}
+
+func addRecentLoss(to *doctor.FailingSubscriptions, s *subs.Subscription) {
+	at := time.UnixMilli(int64(s.Lost.At)).UTC()
+	if s.Lost.At == 0 || time.Since(at) >= doctor.RecentLoss {
+		return
+	}
+	to.LossCount++
+	if to.LossCount <= failingListedMax {
+		to.Losses = append(to.Losses, doctor.SubscriptionLoss{ID: string(s.ID), Bytes: s.Lost.Bytes, At: at})
+	}
 }

@@ -61,7 +61,7 @@ var schemaOfType = map[string]map[string]string{
 		"Problem": "ClusterProblem"},
 	"cluster/gossip": {"Conflict": "Conflict"},
 	"cluster/doctor": {"Report": "DoctorReport", "Finding": "Finding", "FailingSubscriptions": "FailingSubscriptions",
-		"FailingSubscription": "FailingSubscription"},
+		"FailingSubscription": "FailingSubscription", "SubscriptionLoss": "SubscriptionLoss"},
 	"storage/datadir": {"LastBackup": "CompletedBackup"},
 	"stream/subs":     {"StreamBody": "WakeStream"},
 	"node/deliver":    {"wakeBody": "Wake"},
