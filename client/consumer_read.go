@@ -12,8 +12,8 @@ import (
 	"mainstem/internal/tasks"
 )
 
-const unreadableRemedy = "so consumers cannot read it; delete it and keep such streams outside the pattern, " +
-	"or run `mainstem subscription skip ID STREAM --offset now` after each write"
+const unreadableRemedy = "so consumers cannot read it; exclude it with `mainstem subscription set-patterns`, " +
+	"which asks before it drops the stream's backlog"
 
 // read returns messages from the start of a batch, or none to give the stream back. A failed request counts no attempt,
 // so that an outage sends no message to a dead-letter stream.

@@ -90,7 +90,7 @@ func invalidOffset(reason string) *Rejection {
 // OffsetBeyondTail returns the rejection of a read after the tail.
 func OffsetBeyondTail() *Rejection {
 	return &Rejection{Code: InvalidOffset, Detail: "the offset is beyond the tail of the stream; " +
-		"read from a Stream-Next-Offset of this stream, or start again from -1"}
+		"read from a Stream-Next-Offset of this stream, or start again from -1, which can repeat messages"}
 }
 
 // From is the position at which a read begins: the start of the stream, the tail, or an offset. The

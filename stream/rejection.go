@@ -79,7 +79,8 @@ var defaultMessages = [codeEnd]string{
 		"another writer may have appended since",
 	Closed: "the stream is closed and accepts no more appends",
 	ProducerFenced: "the producer epoch is lower than the current one: another instance has " +
-		"replaced this producer; to continue here, use a higher epoch and sequence 0",
+		"replaced this producer; to continue here, use a higher epoch and sequence 0, which stops that instance; " +
+		"read the stream first, because a message that you send again is then stored again",
 	EpochNotAtZero:     "a new producer epoch must begin with sequence 0",
 	ProducerGap:        "the producer sequence has a gap; send the expected sequence first",
 	ForkSourceNotFound: "the stream in Stream-Forked-From does not exist",
@@ -108,7 +109,7 @@ var defaultMessages = [codeEnd]string{
 	TooManyForks: "the source has reached the maximum number of forks of a stream (limits.max_stream_forks); " +
 		"delete forks, or ask the operator to raise the limit",
 	TooManyProducers: "the stream has reached the maximum number of producers (limits.max_stream_producers); " +
-		"use a known Producer-Id with a higher epoch, or continue in a new stream",
+		"use the Producer-Id of a stopped writer with a higher epoch, or continue in a new stream",
 	Erased: "the data after this offset was erased from the source of this fork; " +
 		"read from Stream-Earliest-Offset, the earliest retained offset",
 	NotDeleted: "the stream was not deleted; " +

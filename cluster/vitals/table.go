@@ -16,9 +16,9 @@ type Limit struct {
 // The limits. The table of package problem connects each with its refusals. The disk has its own watermarks.
 var (
 	TotalBytes = &Limit{Setting: "limits.max_total_bytes", IsOfCluster: true, Refuses: "new data", roomMin: 256,
-		Fix: "delete or trim streams, or raise the limit on all nodes"}
+		Fix: "raise the limit on all nodes, or delete or trim streams, which also drops their unhandled messages"}
 	Streams = &Limit{Setting: "limits.max_streams", IsOfCluster: true, Refuses: "new streams",
-		Fix: "delete streams, let them expire, or raise the limit on all nodes"}
+		Fix: "raise the limit on all nodes, or delete streams or let them expire, which also drops their unhandled messages"}
 	Connections   = &Limit{Setting: "limits.max_connections", Refuses: "new live reads", Fix: spreadReaders}
 	LiveReaders   = &Limit{Setting: "limits.max_live_readers", Refuses: "new live reads", Fix: spreadReaders}
 	FolderReaders = &Limit{Setting: "limits.max_folder_readers", Refuses: "new live listings", Fix: spreadReaders}
@@ -63,7 +63,8 @@ var (
 		Late: "the erase of a folder is incomplete", Fix: "start or remove absent members, and run `mainstem tier status`"}
 	// A backup seals its hold before it reads any data. An open hold keeps each object, also all later ones.
 	BackupHold = Task{Name: "backup_hold", IsOfCluster: true, Patience: time.Hour,
-		Late: "a failed backup keeps all objects in the tier", Fix: "run `mainstem tier release HOLD`"}
+		Late: "a failed backup keeps all objects in the tier",
+		Fix:  "if no backup is running, run `mainstem tier release HOLD`; a backup that still needs the hold would lose data"}
 	Upgrade = Task{Name: "upgrade", IsOfCluster: true, Patience: 24 * time.Hour,
 		Late: "new features are refused because an upgrade is unfinished", Fix: "upgrade or remove the old members"}
 )

@@ -71,6 +71,11 @@ func (m mailer) send(method, action, body string) string {
 	return string(text)
 }
 
+func (m mailer) output(args string) string {
+	out, errOut, _ := runWith(m.T, nil, append(strings.Fields(args), "--url", strings.TrimSuffix(m.base, "/v1/stream"))...)
+	return out + errOut
+}
+
 func (m mailer) expectCursors() {
 	m.Helper()
 	m.expect("subscription show mailer", `orders/1 2 3 \d+ failure.* orders/2 0 1 waiting`)
@@ -152,4 +157,43 @@ func TestCommandsAskBeforeTheyDropOrRepeatMessages(t *testing.T) {
 	m.expect("subscription show mailer", `STATE orders/1 5 0 pending$`) // The worker is told of the trim.
 	m.answer("subscription delete mailer", "would handle all messages again", "y")
 	m.expect("subscription show mailer", "does not exist")
+}
+
+func TestTheRemediesOfDoctorForAFailingHandler(t *testing.T) {
+	m := newMailer(t)
+	report := m.output("doctor")
+	m.expect(m.commandIn(report, "subscription pause"), "^paused")
+	m.expect(m.commandIn(m.output("subscription show mailer"), "subscription resume")+" mailer", "^resumed")
+	m.expectCursors()
+	m.answer(m.commandIn(report, "subscription skip"), "would drop the next message", "y")
+	m.expect("subscription show mailer", `orders/1 3 2 pending.* orders/2 0 1 waiting`)
+	eventually(t, "a new report", func() bool { return strings.Contains(m.output("doctor"), "no subscription fails") })
+}
+
+func TestTheRemedyForAnUnreadableStreamKeepsItsData(t *testing.T) {
+	m := newMailer(t)
+	const row = `{"type":"t","key":"k","value":1,"headers":{"operation":"insert"}}`
+	m.expect("stream create orders/rows --content-type=json --compact=state "+row, "created")
+	var batches string
+	eventually(t, "the batch", func() bool {
+		batches = m.send("POST", "/fetch", `{"worker":"pod/2","max_streams":2,"wait_ms":0}`)
+		return strings.Contains(batches, "compacted")
+	})
+	m.answer(m.commandIn(batches, "subscription set-patterns")+" mailer --pattern=orders/* --exclude=orders/rows --from=now",
+		`1 stream, such as "orders/rows"`, "y")
+	m.expectCursors()
+	m.expect("subscription show mailer", `backlog 1 stream `)
+	m.expect("stream read orders/rows", `"key":"k"`)
+}
+
+func TestDoctorReportsLostMessages(t *testing.T) {
+	m := newMailer(t)
+	if report := m.output("doctor"); strings.Contains(report, "lost messages") {
+		t.Fatalf("got %s before a loss", report)
+	}
+	m.expect("stream create orders/3 --content-type=json --ttl=1s [1]", "created")
+	for _, args := range []string{"doctor", "doctor --on-server"} {
+		eventually(t, "the loss", func() bool { return strings.Contains(m.output(args), "lost messages") })
+		m.expect(args, `warning subscriptions: subscription "mailer" has lost messages: a TTL or retention removed \d+ B .* raise the TTL`)
+	}
 }

@@ -166,7 +166,7 @@ var (
 		What: "the source has reached its maximum number of forks", Remedy: "delete forks, or raise the limit"})
 	_ = perStream.add(Kind{Status: 413, Reason: "TOO_MANY_PRODUCERS", Setting: "limits.max_stream_producers",
 		rejection: stream.TooManyProducers, What: "the stream has reached its maximum number of producers",
-		Remedy: "use a known Producer-Id with a higher epoch, or continue in a new stream"})
+		Remedy: "use the Producer-Id of a stopped writer with a higher epoch, or continue in a new stream"})
 	_ = perStream.add(Kind{Status: 413, Reason: "TOO_MANY_CHECKPOINTS", Fixed: "16", rejection: stream.TooManyCheckpoints,
 		What: "the stream has reached its maximum number of checkpoints", Remedy: "move one of them"})
 	_ = perClient.add(Kind{Status: 409, Reason: "FORK_TOO_DEEP", Fixed: "128", rejection: stream.ForkTooDeep,
@@ -209,7 +209,7 @@ var (
 	Malformed = streams.add(Kind{Status: 400, Reason: "MALFORMED", rejection: stream.Malformed,
 		What: "a header, a parameter or a name is invalid", Remedy: "correct the part that the detail names"})
 	_ = streams.add(Kind{Status: 400, Reason: "INVALID_OFFSET", rejection: stream.InvalidOffset,
-		What: "the stream has never returned this offset", Remedy: "read from -1 or from a Stream-Next-Offset"})
+		What: "the stream has never returned this offset", Remedy: "read from a Stream-Next-Offset, or from -1, which can repeat messages"})
 	_ = streams.add(Kind{Status: 400, Reason: "INVALID_JSON", rejection: stream.InvalidJSON,
 		What: "the body is not valid JSON", Remedy: "send one JSON value, or an array of messages"})
 	_ = streams.add(Kind{Status: 400, Reason: "EMPTY_BODY", rejection: stream.EmptyBody,
@@ -285,7 +285,7 @@ var (
 	ForeignOffset = streams.add(Kind{Status: 410, Reason: "FOREIGN_OFFSET",
 		What: "the offset does not belong to this stream; it may come from another server, another stream, " +
 			"or an earlier stream with this name",
-		Remedy: "start again from -1", Guide: "guides/migrate.md#reset-clients"})
+		Remedy: "start again from -1, which can repeat messages", Guide: "guides/migrate.md#reset-clients"})
 	_ = streams.add(Kind{Status: 410, Reason: "COMPACTED", rejection: stream.Compacted, Guide: "guides/long-streams.md#compaction",
 		What: "compaction has removed a delete message after this offset", Remedy: "discard your rows and read from -1"})
 	_ = streams.add(Kind{Status: 410, Reason: "TRIMMED", rejection: stream.Trimmed,

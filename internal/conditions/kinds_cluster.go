@@ -106,7 +106,8 @@ var (
 	SubscriptionsFail = declare(Kind{Name: "subscriptions_fail", Check: "subscriptions", Severity: Advice,
 		Summary: "the wakes of subscriptions cannot be delivered",
 		Risk:    "nobody processes the streams of such a subscription, and their data can expire before that",
-		Fix:     "repair the receiver or the wake stream, or run `mainstem subscription pause ID`; the leader continues to retry",
+		Fix: "repair the receiver or the wake stream, or run `mainstem subscription pause ID`, " +
+			"which stops the retries, but not TTLs and retention",
 		Runbook: "DeliveryLag", Ends: "when the wakes are delivered, or the subscriptions are deleted", HasOwnAlert: true, CauseIsMessage: true})
 	// A deploy can stop all workers for a moment, and its script can check the exit status of doctor.
 	WorkersAway = declare(Kind{Name: "workers_away", Check: "subscription workers", Severity: Notice,
@@ -115,8 +116,9 @@ var (
 		Ends: "when a worker takes work, or after five minutes, when no_workers replaces it", HasOwnAlert: true, CauseIsMessage: true})
 	NoWorkers = declare(Kind{Name: "no_workers", Check: "subscription workers", Severity: Advice,
 		Summary: "a subscription has had a backlog and no workers for five minutes", Risk: "the data can expire before a worker processes it",
-		Fix: "start the workers, or run `mainstem subscription pause ID` if they are stopped on purpose", Runbook: "Consumers",
-		Ends: "when a worker takes work, or the subscription is paused or deleted", HasOwnAlert: true, CauseIsMessage: true})
+		Fix:     "start the workers, or run `mainstem subscription pause ID` if they are stopped on purpose; TTLs and retention continue",
+		Runbook: "Consumers",
+		Ends:    "when a worker takes work, or the subscription is paused or deleted", HasOwnAlert: true, CauseIsMessage: true})
 	SubscriptionLag = declare(Kind{Name: "subscription_lag", Check: "subscription workers", Severity: Advice,
 		Summary: "a subscription has had unprocessed data for more than an hour", Risk: "the data can expire before a worker processes it",
 		Fix: "run `mainstem subscription list`, and check that the workers run and acknowledge", Runbook: "DeliveryLag",

@@ -193,7 +193,7 @@ func (r *streamRead) firstOffset(ctx context.Context, c *client.Client, name str
 		return offset, false, err
 	}
 	if offset = strings.TrimSpace(string(saved)); err == nil && offset == "" {
-		err = fmt.Errorf("--resume %s is empty; delete it to begin at --offset", r.resume)
+		err = fmt.Errorf("--resume %s is empty; delete it to begin at --offset, which can repeat or skip messages", r.resume)
 	}
 	return offset, true, err
 }

@@ -36,17 +36,17 @@ export const subscriptionState = (s) => s.paused_at ? badge("Paused")
 
 // problemsOf returns what needs an operator's attention, most urgent first.
 export const problemsOf = (s) => [
-  s.paused_at && { kind: "paused", text: `Paused for ${age(s.paused_at)}.`, fix: "Workers wait until you resume it." },
+  s.paused_at && { kind: "paused", text: `Paused for ${age(s.paused_at)}.`, fix: "Workers wait until you resume it. TTLs and retention keep removing data." },
   s.paused_at && areWorkersAbsent(s) && { kind: "absent", text: "All its workers are absent.",
     fix: "Check that they are running before you resume it." },
   s.last_error && { kind: "delivery", text: `Delivery is failing: ${s.last_error}`, fix: "Mainstem keeps retrying." },
   s.unattended_since && { kind: "unattended", text: `No worker has taken work for ${age(s.unattended_since)}.`,
     fix: "Check that the workers are running." },
   hasSlowCall(s) && { kind: "slow", text: `A handler call has been running for ${age(s.running_since)}.`,
-    fix: "If it hangs, restart its worker." },
+    fix: "If it hangs, restart its worker. The messages of its running calls are then delivered again." },
   // The expired leases of dead workers count as failures, but the handler is then not at fault.
   s.failing_streams && !s.unattended_since && { kind: "failing", text: `The handler is failing on ${count(s.failing_streams, "stream")}.`,
-    fix: "Deploy a fix, or skip the failing messages." },
+    fix: "Deploy a fix, or skip the failing messages, which are then never handled." },
   s.lost_at && { kind: "lost", text: `A TTL or retention removed ${bytes(s.lost_bytes)} of unhandled data.`,
     fix: ["This affected ", count(s.lost_streams, "stream"), ", most recently ", relative(s.lost_at), "."] },
 ].filter(Boolean)

@@ -22,7 +22,7 @@ async function deleteUnlessInUse(s) {
 }
 
 const remove = (s) => confirmByName("Delete", s.id,
-  "The subscription and its positions are deleted. A worker that starts later handles all messages again.",
+  "The subscription is deleted with its positions, its backlog and its timers. A worker that starts later handles all messages again.",
   () => deleteUnlessInUse(s))
 
 const needsAttention = (s) => !s.paused_at && problemsOf(s).some((p) => p.kind !== "lost")

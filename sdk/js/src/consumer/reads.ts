@@ -44,8 +44,8 @@ export async function readGrant(connection: Connection, grant: Grant, signal: Ab
   const { headers } = response
   if (!/^application\/json/i.test(headers.get("Content-Type") ?? "")) {
     throw new InvalidRequestError(
-      `${stream} is not a JSON stream, so consumers cannot read it. Delete it and keep such streams outside the ` +
-        "pattern, or run `mainstem subscription skip ID STREAM --offset now` after each write.",
+      `${stream} is not a JSON stream, so consumers cannot read it. Exclude it with ` +
+        "`mainstem subscription set-patterns`, which asks before it drops the stream's backlog.",
     )
   }
   const messages = (await response.json()) as unknown[]

@@ -166,7 +166,7 @@ def _classify(status: int, reason: str | None) -> tuple[type[MainstemError], str
     if status == 404 or reason == "STREAM_GONE":
         return NotFoundError, "Check the name, or create the stream."
     if status == 410:
-        return GoneError, "Read again from the start."
+        return GoneError, "Read again from the start, which can repeat messages."
     if status in (408, 429):
         return UnavailableError, ""
     if status >= 500:

@@ -27,8 +27,8 @@ async def read_grant(connection: Connection, grant: dict[str, Any]) -> list[Any]
     response = await connection.stream(Request("GET", f"{connection.path_of(stream)}?{query}"))
     if not is_json(response.headers.get("Content-Type", "")):
         raise InvalidRequestError(
-            f"{stream} is not a JSON stream, so consumers cannot read it. Delete it and keep such streams outside the "
-            "pattern, or run `mainstem subscription skip ID STREAM --offset now` after each write."
+            f"{stream} is not a JSON stream, so consumers cannot read it. Exclude it with "
+            "`mainstem subscription set-patterns`, which asks before it drops the stream's backlog."
         )
     first = response.headers.get("Stream-Index")
     return decode_response(response)[index - int(first) :] if first and int(first) <= index else []
