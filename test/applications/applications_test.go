@@ -20,7 +20,10 @@ import (
 )
 
 // steps change the applications as the changelog tells their authors to. Each release begins with none.
-var steps = harness.UpgradeSteps{}
+var steps = harness.UpgradeSteps{
+	{Changelog: "`subscription delete`", Edit: harness.Edit{File: "javascript/consumers.mjs",
+		Before: `"delete", "news", "--force")`, After: `"delete", "news", "--force", "--yes")`}},
+}
 
 // An installer prepares the application in a copy of this folder for the package in source, and returns its command line.
 type installer func(t *testing.T, source, folder string) []string
