@@ -99,9 +99,9 @@ fuzz: ## run each fuzz test for FUZZTIME (5s)
 	  done; \
 	done
 
-bench: build ## measure, and write docs/benchmarks.md; SECTIONS=pattern selects loads, and ROUNDS=7 is more exact
+bench: build ## measure, and write docs/benchmarks.md; SECTIONS=pattern selects loads; test/bench/doc.go has ROWS, ROUNDS and BASELINE
 	test/bench/setup.sh
-	TIER=ci $(GO) test -C test/bench -v -timeout 3h -run '^TestBenchmarks$$' -bench-sections '$(SECTIONS)' \
+	TIER=ci $(GO) test -C test/bench -v -timeout 3h -run '^TestBenchmarks$$/$(ROWS)' -bench-sections '$(SECTIONS)' \
 	  $(addprefix -rounds=,$(ROUNDS)) $(addprefix -baseline=,$(or $(realpath $(BASELINE)),$(BASELINE))) $(FLAGS)
 
 image: ## build the image mainstem:dev with docker, podman or buildah; PARTS=host downloads no base image

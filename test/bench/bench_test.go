@@ -2,6 +2,7 @@ package bench
 
 import (
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -35,19 +36,22 @@ func requireBenchmarks(t *testing.T) {
 // rows, it only prints the results.
 func TestBenchmarks(t *testing.T) {
 	requireBenchmarks(t)
-	rounds := roundsOr(3)
+	if *baselineFlag != "" {
+		compareWithBaseline(t, selectedSections(t))
+		return
+	}
+	rounds := roundsOr(2)
 	if testing.Short() {
 		rounds = roundsOr(1)
 	}
-	p := page{sections: selectedSections(t), origin: origin(t), rounds: rounds, results: map[string][]series{},
-		searches: map[string]string{}}
-	starts := servers(t.TempDir())
+	p := page{sections: selectedSections(t), origin: origin(t), rounds: rounds, results: map[string][]series{}}
+	starts := servers()
 	for _, s := range p.sections {
 		if s.check != nil && !t.Run("check", func(t *testing.T) { s.check(t, starts) }) {
 			continue
 		}
-		if s.search != nil {
-			t.Run(s.title, func(t *testing.T) { p.searches[s.title] = s.search(t) })
+		if s.script != "" {
+			t.Run(s.title, func(t *testing.T) { runScript(t, s, rounds) })
 		}
 		for _, row := range s.rows {
 			t.Run(testName(row), func(t *testing.T) { p.results[row.name] = measureRow(t, row, rounds, starts) })
@@ -67,12 +71,18 @@ func TestBenchmarks(t *testing.T) {
 	}
 	readme := filepath.Join(harness.Root(t), "README.md")
 	rewrite(t, readme, readme, p.updateHeadlines)
-	details := filepath.Join(harness.Root(t), "docs", "design", "benchmarks.md")
-	rewrite(t, details, details, func(text string) string {
-		text, p = p.updateDetails(text)
-		return text
-	})
 	rewrite(t, path, path, p.update)
+}
+
+// runScript measures a section whose load is in the client libraries.
+func runScript(t *testing.T, s section, rounds int) {
+	output(t, "test/bench/setup.sh", s.rival)
+	t.Setenv("ROUNDS", fmt.Sprint(rounds))
+	args := []string{filepath.Join("sdk", "js", "test", s.script)}
+	if testing.Short() || *pagePath != "" {
+		args = append(args, "--print")
+	}
+	t.Log(output(t, output(t, "sdk/js/setup.sh", "node"), args...))
 }
 
 // selectedSections returns the sections that the flag -sections names.
@@ -120,10 +130,7 @@ func measureRow(t *testing.T, row row, rounds int, starts map[string]startFunc) 
 // shorten returns a configuration for a short run with a small load.
 func shorten(c bench.Config) bench.Config {
 	c.Duration, c.Warmup = 200*time.Millisecond, -1
-	c.Streams, c.Readers = min(c.Streams, 100), min(c.Readers, 100)
-	if c.Scenario == "create" {
-		c.Streams = 100
-	}
+	c.Streams = min(c.Streams, 100)
 	c.Megabytes = 4
 	if c.Scenario == "firstread" {
 		c.Megabytes = 1

@@ -34,7 +34,7 @@ func consumersSection() section {
 			values: []value{rate("messages/s"), figure(serverCPU, "µs"), figure(applicationCPU, "µs")},
 		}
 	}
-	return section{title: "Consumers", text: consumersText, leads: true, rows: []row{
+	return section{title: "Consumers", text: consumersText, rows: []row{
 		backlog("backlog of 100,000 messages in one stream", 1, 100_000/backlogConnections),
 		backlog("backlog of 10 messages in each of 10,000 streams", 10_000, 10),
 		backlog("backlog of one message in each of 10,000 streams", 10_000, 1),

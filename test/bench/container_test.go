@@ -29,14 +29,14 @@ func TestANodeWith256MiBCarries300Answers(t *testing.T) {
 	n.WaitReady()
 
 	var received atomic.Int64
-	end, answers := time.Now().Add(duration), newAnswers(manyAnswers.Streams, tokens)
+	end, answers := time.Now().Add(duration), newAnswers(300, tokens)
 	users, ctx := errgroup.WithContext(t.Context())
 	for user, a := range answers {
 		users.Go(func() (err error) {
 			time.Sleep(tokens * tokenInterval * time.Duration(user) / time.Duration(len(answers)))
 			for number := 0; err == nil && time.Now().Before(end); number++ {
 				a.Name = fmt.Sprintf("users/%d/%d", user, number)
-				err = writeAndFollow(ctx, t, n, &answerReader{answer: a, received: &received})
+				err = writeAndFollow(ctx, n, &answerReader{answer: a, received: &received})
 			}
 			return err
 		})
@@ -141,12 +141,12 @@ func TestANodeWith256MiBLeadsThreeMembersThatAreBehind(t *testing.T) {
 }
 
 // writeAndFollow stores the answer of a reader, on new connections.
-func writeAndFollow(ctx context.Context, t *testing.T, n *harness.Node, r *answerReader) error {
-	w, err := createStream(t, n.URL()+base+"/"+r.Name, "")
+func writeAndFollow(ctx context.Context, n *harness.Node, r *answerReader) error {
+	w, err := createStream(n, r.Name)
 	if err != nil {
 		return err
 	}
-	defer w.Close()
+	defer w.client.CloseIdle()
 	client := n.Client()
 	defer client.CloseIdle()
 	both, ctx := errgroup.WithContext(ctx)

@@ -3,21 +3,16 @@ package bench
 import (
 	"flag"
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"mainstem/cmd/mainstem/bench"
 )
 
-var roundCount = flag.Uint("rounds", 0, "number of rounds (default 3 for the page, and 7 for a comparison)")
+var roundCount = flag.Uint("rounds", 0, "number of rounds (default 2 for the page, and 7 for a comparison)")
 
 // roundsOr returns the value of the flag -rounds, or the given default.
 func roundsOr(rounds int) int {
@@ -27,17 +22,11 @@ func roundsOr(rounds int) int {
 	return rounds
 }
 
-// sample is the result of one run on a new server.
-type sample struct {
-	*bench.Result
-	diskBytes float64 // written during the run
-}
-
 // series has the results of one server for one load.
 type series struct {
 	server  string
-	samples []sample // one for each round, unless there is a problem
-	problem string   // why the server has no result
+	samples []*bench.Result // one for each round, unless there is a problem
+	problem string          // why the server has no result
 }
 
 // alternate measures a row on several servers in turn. Each round reverses their order. The test
@@ -66,9 +55,6 @@ func alternate(t *testing.T, row row, rounds int, servers ...server) []series {
 // addRun starts a server and measures it once.
 func (s *series) addRun(t *testing.T, row row, start startFunc) {
 	s.problem = unavailable // remains if the subtest ends early
-	if row.inMemory {
-		useMemory(t)
-	}
 	if row.slowFsync {
 		var fsync delay
 		fsync.set(volumeFsync)
@@ -78,9 +64,6 @@ func (s *series) addRun(t *testing.T, row row, start startFunc) {
 	c := row.config
 	c.Label, c.Pids, c.Targets = s.server, server.pids, server.writes
 	c.Keep = true // After a deletion, a server may never write its data.
-	if row.follow {
-		c.Targets = server.reads
-	}
 	if row.cold {
 		c.Loaded = server.restartCold
 	}
@@ -88,7 +71,6 @@ func (s *series) addRun(t *testing.T, row row, start startFunc) {
 	if run == nil {
 		run = func(t *testing.T, _ running, c bench.Config) (*bench.Result, error) { return bench.Run(t.Context(), c) }
 	}
-	before := bytesOnDisk()
 	r, err := run(t, server, c)
 	problem := "did not finish"
 	if err == nil && !r.OK {
@@ -101,28 +83,15 @@ func (s *series) addRun(t *testing.T, row row, start startFunc) {
 		}
 		return
 	}
-	s.samples, s.problem = append(s.samples, sample{r, bytesOnDisk() - before}), ""
+	s.samples, s.problem = append(s.samples, r), ""
 	t.Log(row.describe(func(v value) float64 { return v.of(r) }))
-}
-
-// useMemory puts the temporary directories of a test on a tmpfs.
-func useMemory(t *testing.T) {
-	const tmpfs = "/dev/shm"
-	if _, err := os.Stat(tmpfs); err != nil {
-		t.Skip(err)
-	}
-	t.Setenv("TMPDIR", tmpfs)
 }
 
 // median returns the median of a value.
 func (s series) median(v value) float64 {
-	return s.medianOf(func(s sample) float64 { return v.of(s.Result) })
-}
-
-func (s series) medianOf(of func(sample) float64) float64 {
 	var values []float64
-	for _, s := range s.samples {
-		values = append(values, of(s))
+	for _, r := range s.samples {
+		values = append(values, v.of(r))
 	}
 	slices.Sort(values)
 	return (values[(len(values)-1)/2] + values[len(values)/2]) / 2
@@ -132,43 +101,9 @@ func (s series) medianOf(of func(sample) float64) float64 {
 func (s series) ratio(v value, other series) string {
 	var ratios []float64
 	for round := range s.samples {
-		ratios = append(ratios, v.of(s.samples[round].Result)/v.of(other.samples[round].Result))
+		ratios = append(ratios, v.of(s.samples[round])/v.of(other.samples[round]))
 	}
 	return fmt.Sprintf("%.2f (%.2f to %.2f)", s.median(v)/other.median(v), slices.Min(ratios), slices.Max(ratios))
-}
-
-// latencyOf sorts times in milliseconds, and returns their percentiles.
-func latencyOf(times []float64) bench.Latency {
-	slices.Sort(times)
-	return bench.Latency{P50: times[len(times)/2], P99: times[len(times)*99/100]}
-}
-
-// bytesOnDisk syncs all files and returns how many bytes the disk of the servers has written since its start. The
-// counter of a process would be too high, because it includes the unchanged blocks of a large page.
-func bytesOnDisk() float64 {
-	const sectorBytes = 512
-	unix.Sync()
-	return diskCounter(writtenSectorsField) * sectorBytes
-}
-
-// Positions in the statistics of a block device.
-const (
-	writtenSectorsField = 6
-	flushesField        = 15
-)
-
-// diskCounter returns a counter of the disk of the servers, or NaN if the file system has no block device.
-func diskCounter(field int) float64 {
-	var dir unix.Stat_t
-	_ = unix.Stat(os.TempDir(), &dir) // After an error, the device is not found.
-	device := uint64(dir.Dev)         // Its type depends on the system.
-	text, _ := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(device), unix.Minor(device)))
-	fields := strings.Fields(string(text))
-	if field >= len(fields) {
-		return math.NaN()
-	}
-	n, _ := strconv.ParseFloat(fields[field], 64)
-	return n
 }
 
 // cpuTimeOf returns the CPU time of processes, or 0 without /proc. The unit of /proc/PID/stat would be too coarse.

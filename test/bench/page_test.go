@@ -21,9 +21,9 @@ import (
 const introduction = `# Benchmarks
 
 This page reports throughput, latency and resource usage. ´make bench´ regenerates it, and
-´make bench SECTIONS=Appends´ regenerates one section, so each section says when and where it ran. Do not
+´make bench SECTIONS=Consumers´ regenerates one section, so each section says when and where it ran. Do not
 compare figures across machines; [measure your own](guides/capacity.md#measure-your-cluster) instead.
-´make bench-compare´ compares two Mainstem versions.
+´make bench BASELINE=COMMIT´ compares two Mainstem versions.
 
 ## Method
 
@@ -33,7 +33,7 @@ otherwise, there is no network latency, and connections use HTTP/1.1 without TLS
 
 - Servers run one at a time, in reverse order each round, and always start empty. Results are medians across
   rounds.
-- Most runs take %v, after a warm-up of 1s. That is too short for compactions, so plan with the [steady state](#steady-state).
+- Short runs take %v, after a warm-up of 1s. That is too short for compactions, so plan with the [steady state](#steady-state).
 - Messages are 256 bytes of JSON with varied words, unless stated otherwise.
 - The client reads all messages back. A run is valid only if no message is lost, duplicated or
   reordered.
@@ -42,15 +42,13 @@ otherwise, there is no network latency, and connections use HTTP/1.1 without TLS
   rounds can vary by 50 %%.
 - If a workload has several Mainstem rows, ratios use the first.
 - Fsync latency is the median from ´mainstem bench disk´, just before the run.
-- CPU time is summed over all nodes. Bytes written come from the disk's counter after a final sync, so they
-  reflect compression and the full block that each fsync writes.
+- CPU time is summed over all nodes, unless a column says otherwise.
 
 | server | what it is | when it acknowledges an append |
 |---|---|---|
 | Mainstem | default settings, without a tier | after an fsync; with three nodes, on a quorum |
 | NATS | nats-server 2.15.3 with JetStream, file storage and three replicas | *durable*, with ´sync_interval: always´: after an fsync on a quorum; *default*: before an fsync |
 | etcd | etcd 3.7.4 with default settings; three nodes | after an fsync on a quorum |
-| Redis with a relay | Debian's redis-server with an append-only file; one node. A minimal Go program turns ´XREAD´ into SSE. They have no replication, no check of producers and no access control | with ´appendfsync always´, after an fsync; with ´everysec´, up to a second before it |
 | Rust server | the crate durable-streams 0.1.5 with ´--durability wal´; one node | after an fsync |
 `
 
@@ -60,63 +58,37 @@ type page struct {
 	origin   string // when and where they were measured
 	rounds   int
 	results  map[string][]series // by the name of the row
-	searches map[string]string   // the tables of searches, by the title of the section
 }
 
 // update returns the text of the page with a new introduction and the measured sections. Other sections stay.
 func (p page) update(text string) string {
-	return p.updateBelow(fmt.Sprintf(introduction, measured), text)
-}
-
-// updateDetails returns the text of docs/design/benchmarks.md with the measured sections whose headings it has. rest has the others.
-func (p page) updateDetails(text string) (updated string, rest page) {
-	isDetail := func(s section) bool { return strings.Contains(text, "\n## "+s.title+"\n") }
-	rest = p
-	rest.sections = slices.DeleteFunc(slices.Clone(p.sections), isDetail)
-	p.sections = slices.DeleteFunc(slices.Clone(p.sections), func(s section) bool { return !isDetail(s) })
-	head, _, _ := strings.Cut(text, "\n## ")
-	return p.updateBelow(head, text), rest
-}
-
-func (p page) updateBelow(head, text string) string {
-	parts := []string{head}
+	parts := []string{fmt.Sprintf(introduction, measured)}
 	for _, part := range strings.Split(text, "\n## ")[1:] {
 		if !strings.HasPrefix(part, "Method\n") {
 			parts = append(parts, part)
 		}
 	}
 	for _, s := range p.sections {
-		rounds, table := p.rounds, p.searches[s.title]
-		if s.search == nil {
-			table = s.table(p.results)
+		if s.script != "" {
+			continue
 		}
-		if s.search != nil || len(s.rows) == 1 && s.rows[0].once {
+		rounds := p.rounds
+		if len(s.rows) == 1 && s.rows[0].once {
 			rounds = 1
 		}
-		part := fmt.Sprintf("%s\n\n%s\n\n%s Rounds: %d.\n\n%s", s.title, s.text, p.origin, rounds, table)
+		part := fmt.Sprintf("%s\n\n%s\n\n%s Rounds: %d.\n\n%s", s.title, s.text, p.origin, rounds, s.table(p.results))
 		if at := slices.IndexFunc(parts, func(old string) bool { return strings.HasPrefix(old, s.title+"\n") }); at >= 0 {
 			parts[at] = part
 		} else {
 			parts = append(parts, part)
 		}
 	}
-	slices.SortStableFunc(parts[1:], func(a, b string) int { return rank(a) - rank(b) })
 	return strings.ReplaceAll(strings.Join(parts, "\n## "), "´", "`")
-}
-
-// rank orders the parts of the page. The leading sections come first, and all others keep their order.
-func rank(part string) int {
-	all := sections()
-	if at := slices.IndexFunc(all, func(s section) bool { return s.leads && strings.HasPrefix(part, s.title+"\n") }); at >= 0 {
-		return at
-	}
-	return len(all)
 }
 
 // summary returns only the measured rows.
 func (p page) summary() (text string) {
 	for _, s := range p.sections {
-		text += p.searches[s.title]
 		if slices.ContainsFunc(s.rows, func(r row) bool { return len(p.results[r.name]) > 0 }) {
 			text += "\n" + s.table(p.results)
 		}
@@ -129,9 +101,6 @@ const unavailable = "not available on this machine"
 
 func (p page) isComplete() bool {
 	for _, s := range p.sections {
-		if s.search != nil && p.searches[s.title] == "" {
-			return false
-		}
 		for _, r := range s.rows {
 			all := p.results[r.name]
 			if len(all) < len(r.servers) || slices.ContainsFunc(all, func(s series) bool { return s.problem == unavailable }) {
@@ -152,10 +121,8 @@ var headlines = []struct {
 	{"the pipeline with a 2 ms fsync and 64 writers", withSlowFsync, 0, []string{natsUndelayed}},
 	{"the pipeline with a stream per order", streamPerOrder, 0, []string{natsUndelayed}},
 	{"the pipeline with shared connections", sharedConnections, 0, []string{natsUndelayed}},
-	{"1 KiB, 10,000 streams at a size limit", "1 KiB, 10,000 streams at a size limit", 0, []string{natsUndelayed}},
 	{"1 KiB, 10,000 streams at an age limit", "1 KiB, 10,000 streams at an age limit", 0, []string{natsUndelayed}},
 	{"4 KiB, 256 streams at a size limit", "4 KiB, 256 streams at a size limit", 0, []string{natsUndelayed}},
-	{"4 KiB, 256 streams, up to 3 GB", "4 KiB, 256 streams, up to 3 GB", 0, []string{natsUndelayed}},
 	{"4 KiB, first appends to 100,000 streams", "4 KiB, first appends to 100,000 streams", 0, []string{natsUndelayed}},
 	{"three nodes, 1 writer", "replicated, 1 writer", 0, []string{natsDurable, etcd}},
 	{"three nodes, 256 writers", "replicated, 256 writers", 0, []string{natsDurable, natsDurableSharded, etcd}},
@@ -165,8 +132,6 @@ var headlines = []struct {
 		[]string{natsDurable}},
 	{"the same with one message each", "backlog of one message in each of 10,000 streams", 0, []string{natsDurable}},
 	{"three nodes, median latency to a consumer", "light load of 3 messages/s", 0, []string{natsDurable}},
-	{"one node, 16 writers", "16 writers", 0, []string{rust}},
-	{"one node, median delay with 300 AI answers at once", "300 whole answers", 1, []string{redisAlways}},
 }
 
 // updateHeadlines returns the text of the README with those figures of its table that were measured. A new line precedes
@@ -211,9 +176,6 @@ func (s section) table(results map[string][]series) string {
 	} else if slices.ContainsFunc(s.rows, func(r row) bool { return len(r.servers) > 1 }) {
 		head = append(head, "Mainstem / this server")
 	}
-	if s.costs {
-		head = append(head, "CPU µs per append", "bytes written per appended byte")
-	}
 	text := tableLine(head) + "|" + strings.Repeat("---|", len(head)) + "\n"
 	for _, r := range s.rows {
 		load := "**" + r.name + "**"
@@ -229,7 +191,7 @@ func (s section) table(results map[string][]series) string {
 	return text
 }
 
-// cells returns the figures of one of all results of a row. The costs come last.
+// cells returns the figures of one of all results of a row.
 func (s section) cells(r row, result series, all []series) []string {
 	if result.problem != "" {
 		return []string{result.problem}
@@ -248,7 +210,7 @@ func (s section) cells(r row, result series, all []series) []string {
 	if first, found := resultOf(all, r.servers[0]); found && s.variants && result.server != first.server {
 		ratio = result.ratio(r.values[r.compared], first)
 	}
-	return append(cells, ratio, cost("%.0f", result.medianOf(cpuPerAppend)), cost("%.1f", result.medianOf(writtenPerByte)))
+	return append(cells, ratio)
 }
 
 // resultOf returns the series of a server, unless it has a problem.
@@ -269,29 +231,6 @@ func (r row) describe(figureOf func(value) float64) string {
 		}
 	}
 	return strings.Join(figures, ", ")
-}
-
-func cpuPerAppend(s sample) float64 {
-	if s.Server == nil {
-		return math.NaN()
-	}
-	return 1e6 * s.Server.CPUCores / s.Rates["appends/s"]
-}
-
-func writtenPerByte(s sample) float64 {
-	size, known := s.Params["message_bytes"].(int)
-	if !known || s.Check == nil {
-		return math.NaN()
-	}
-	return s.diskBytes / float64(s.Check.Expected) / float64(size)
-}
-
-// cost returns a number, or nothing if it was not measured.
-func cost(format string, v float64) string {
-	if v > 0 && !math.IsInf(v, 0) {
-		return fmt.Sprintf(format, v)
-	}
-	return ""
 }
 
 // describe returns a figure with the name and the unit of the value.
@@ -363,66 +302,49 @@ func fsyncMs(t *testing.T) float64 {
 	return result.Latency.P50 / 1000
 }
 
-func TestPageShowsMediansAndRatios(t *testing.T) {
-	of := func(server string, rates ...float64) series {
-		s := series{server: server}
-		for _, rate := range rates {
-			s.samples = append(s.samples, sample{diskBytes: 3000, Result: &bench.Result{
-				Rates: map[string]float64{"appends/s": rate}, Latencies: map[string]bench.Latency{"append": {P99: 2}},
-				Params: map[string]any{"message_bytes": 100}, Check: &bench.Check{Expected: 10},
-				Server: &bench.Usage{CPUCores: 1},
-			}})
-		}
-		return s
+func seriesOf(server, figure string, values ...float64) series {
+	s := series{server: server}
+	for _, v := range values {
+		s.samples = append(s.samples, &bench.Result{Rates: map[string]float64{figure: v}})
 	}
-	p := page{sections: sections(), results: map[string][]series{"16 writers": {
-		of(oneNode, 1000, 4000, 2000), of(threeNodes, 500, 500, 500), of(rust, 4000, 4000, 5000),
-		{server: withTier, problem: "not available"},
+	return s
+}
+
+func TestPageShowsMediansAndRatios(t *testing.T) {
+	p := page{sections: sections(), results: map[string][]series{"64 MB from memory, 4 readers": {
+		seriesOf(oneNode, "MB/s", 1000, 4000, 2000), seriesOf(threeNodes, "MB/s", 500, 500, 500),
+		seriesOf(rust, "MB/s", 4000, 4000, 5000), {server: etcd, problem: "not available"},
 	}}}
-	const want = `| **16 writers** | Mainstem, one node | 2000 appends/s, p99 2.00 ms |  | 500 | 3.0 |
-|  | Mainstem, three nodes | 500 appends/s, p99 2.00 ms |  | 2000 | 3.0 |
-|  | Rust server | 4000 appends/s, p99 2.00 ms | 0.50 (0.25 to 1.00) | 250 | 3.0 |
-|  | Mainstem, one node with a tier | not available |  |  |  |
+	const want = `| **64 MB from memory, 4 readers** | Mainstem, one node | 2000 MB/s |  |
+|  | Mainstem, three nodes | 500 MB/s |  |
+|  | Rust server | 4000 MB/s | 0.50 (0.25 to 1.00) |
+|  | etcd | not available |  |
 `
 	if got := p.update(""); !strings.Contains(got, want) {
 		t.Errorf("got\n%s\nwant in it\n%s", got, want)
 	}
-	const other = "| three nodes, 1 writer | 7 |  |\n"
-	const first = "| one node, 16 writers | 2000 appends/s | Rust server: 4000 appends/s |\n"
-	if got := p.updateHeadlines("| one node, 16 writers | 5 | 6 |\n" + other); got != first+other {
+}
+
+func TestOnlyMeasuredHeadlinesChange(t *testing.T) {
+	p := page{results: map[string][]series{streamPerOrder: {
+		seriesOf(nodesWithRule, throughput.name, 2000), seriesOf(natsUndelayed, throughput.name, 4000),
+	}}}
+	const other, next = "| three nodes, 1 writer | 7 |  |\n", "| the pipeline with shared connections | 8 |  |\n"
+	const line = "| the pipeline with a stream per order | 2000 messages/s | NATS, durable: 4000 messages/s |\n"
+	if got := p.updateHeadlines("| the pipeline with a stream per order | 5 | 6 |\n" + other); got != line+other {
 		t.Errorf("got the headlines\n%swant only a new first one", got)
 	}
-	const last = "| one node, median delay with 300 AI answers at once | 8 |  |\n"
-	if got := p.updateHeadlines(other + last); got != other+first+last {
+	if got := p.updateHeadlines(other + next); got != other+line+next {
 		t.Errorf("got the headlines\n%swant one more in the middle", got)
 	}
 }
 
 func TestVariantsAreComparedWithTheFirstOne(t *testing.T) {
-	of := func(server string, cpu float64) series {
-		return series{server: server, samples: []sample{{Result: &bench.Result{Rates: map[string]float64{serverCPU: cpu}}}}}
-	}
-	got := wakesSection().table(map[string][]series{"one wake": {of(fewLinks, 200), of(manyLinks, 300)}})
-	if !strings.Contains(got, "| 200 µs | 0.00 ms |  |\n") || !strings.HasSuffix(got, "| 300 µs | 0.00 ms | 1.50 (1.50 to 1.50) |\n") {
+	got := gzipSection().table(map[string][]series{"catch-up read": {
+		seriesOf(plainReads, throughput.name, 200), seriesOf(gzipReads, throughput.name, 300),
+	}})
+	if !strings.Contains(got, "µs |  |\n") || !strings.HasSuffix(got, "µs | 1.50 (1.50 to 1.50) |\n") {
 		t.Errorf("got\n%swant only the ratio 1.50, in the last line", got)
-	}
-}
-
-func TestASectionGoesToThePageThatHasItsHeading(t *testing.T) {
-	p := page{sections: []section{{title: "A"}, {title: "B", text: "New."}}, origin: "Today.", rounds: 3}
-	got, rest := p.updateDetails("# Details\n\n## B\n\nOld.\n\n## C\n\nKept.\n")
-	want := "# Details\n\n## B\n\nNew.\n\nToday. Rounds: 3.\n\n" + p.sections[1].table(nil) + "\n## C\n\nKept.\n"
-	if got != want || len(rest.sections) != 1 || rest.sections[0].title != "A" {
-		t.Errorf("got\n%s\nand the rest %v, want\n%s\nand only A", got, rest.sections, want)
-	}
-}
-
-func TestPageBeginsWithTheSteadyState(t *testing.T) {
-	p := page{sections: []section{replicatedSection(), steadySection()}}
-	text := p.update("# Old\n\n## B\n\n## Appends\n\n## Consumers\n\n## A\n")
-	got := strings.Join(regexp.MustCompile(`(?m)^## .*`).FindAllString(text, -1), " ")
-	if want := "## Method ## Steady state ## Three nodes ## Consumers ## B ## Appends ## A"; got != want {
-		t.Errorf("got %s, want %s", got, want)
 	}
 }
 

@@ -51,10 +51,8 @@ var pipelineRate = figure(throughput.name, "messages/s")
 func pipelineSection() section {
 	slow := pipelineRow(withSlowFsync)
 	slow.slowFsync, slow.config.Connections = true, 64
-	shared := pipelineRow(sharedConnections, "-shared=6")
-	shared.ownBaseline = true // Releases before 0.8.0 have no ticket for all streams.
-	return section{title: "Pipeline", text: pipelineText, columns: true, leads: true, rows: []row{
-		pipelineRow(everythingOn), slow, pipelineRow(streamPerOrder, "-life=5"), shared,
+	return section{title: "Pipeline", text: pipelineText, columns: true, rows: []row{
+		pipelineRow(everythingOn), slow, pipelineRow(streamPerOrder, "-life=5"), pipelineRow(sharedConnections, "-shared=6"),
 	}}
 }
 

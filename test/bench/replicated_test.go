@@ -25,6 +25,8 @@ a relay adds a 1 ms round trip between them, and each fsync waits another 2 ms. 
 - Busy processors lengthen the delays, so the table shows their measured means. Beforehand, the benchmark raises each delay to 50 ms,
   and checks that no durable append is faster than that. NATS writes some metadata synchronously without an fsync call, which is not delayed.`
 
+const messageBytes = 256
+
 // The figures that runLoad adds to those of the load generator.
 const (
 	roundTripDelay = "round trip"
@@ -46,9 +48,8 @@ func replicatedSection() section {
 	}
 	live := load("live readers", 9)
 	live.run, live.config.Duration, live.compared = runDelayed("-live", "-interval=30ms"), 3*time.Second, 1
-	return section{title: "Three nodes", text: replicatedText, columns: true, leads: true, check: checkDelays, rows: []row{
-		load("1 writer", 1), load("16 writers", 16, delayedWithIDs), load("64 writers", 64, natsDurableSharded),
-		load("256 writers", 256, natsDurableSharded, natsDefaultSharded, delayedWithIDs), live,
+	return section{title: "Three nodes", text: replicatedText, columns: true, check: checkDelays, rows: []row{
+		load("1 writer", 1), load("256 writers", 256, natsDurableSharded, delayedWithIDs), live,
 	}}
 }
 

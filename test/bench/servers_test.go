@@ -31,13 +31,10 @@ type startFunc func(t *testing.T) running
 
 // starter returns a function that starts a program of Mainstem with the nodes of a server. An empty
 // program means harness.Binary. The result is nil for a server that only runs that program.
-func starter(server, program string, args ...string) startFunc {
-	if at := slices.IndexFunc(ways, func(w way) bool { return w.name == server }); at >= 0 {
-		return func(t *testing.T) running { return ways[at].start(t, program) }
-	}
+func starter(server, program string) startFunc {
 	switch server {
 	case oneNode:
-		return func(t *testing.T) running { return startOne(t, program, args...) }
+		return func(t *testing.T) running { return startOne(t, program) }
 	case delayedNodes, delayedWithKey:
 		return func(t *testing.T) running { return startDelayed(t, program, server == delayedWithKey) }
 	case delayedWithIDs:
@@ -45,11 +42,7 @@ func starter(server, program string, args ...string) startFunc {
 	case nodesWithRule:
 		return func(t *testing.T) running { return startWithRule(t, program) }
 	case threeNodes:
-		return func(t *testing.T) running { return startThree(t, program, args...) }
-	case withTier:
-		return func(t *testing.T) running {
-			return startOne(t, program, "--tier-url", "file://"+tierFolder(t), "--tier-local-bytes", "1MiB")
-		}
+		return func(t *testing.T) running { return startThree(t, program) }
 	}
 	return nil
 }
@@ -57,7 +50,6 @@ func starter(server, program string, args ...string) startFunc {
 // running is a server that accepts requests.
 type running struct {
 	writes []string // base URLs of all nodes
-	reads  []string // base URLs of the followers, or of the only node
 	pids   []int
 
 	nodes     []node   // of Mainstem
@@ -73,10 +65,6 @@ type running struct {
 	atHalfTime func()
 	// run measures a load that depends on how the server was started.
 	run func(bench.Config) (*bench.Result, error)
-	// create begins a paced answer in a server with another protocol.
-	create func(answer) (answerWriter, error)
-	// storedBytes returns the size of the data without the log.
-	storedBytes func() float64
 	// restartCold restarts the server and removes its files from the page cache.
 	restartCold func() error
 }
@@ -90,16 +78,10 @@ type node struct {
 // url returns the address of the first node without a path.
 func (r running) url() string { return strings.TrimSuffix(r.writes[0], base) }
 
-// addr returns the host and the port of the first node.
-func (r running) addr() string { return strings.TrimPrefix(r.url(), "http://") }
-
 // The names of the servers. The introduction of the page describes them.
 const (
 	oneNode       = "Mainstem, one node"
 	threeNodes    = "Mainstem, three nodes"
-	withTier      = "Mainstem, one node with a tier"
-	redisAlways   = "Redis (always) with a relay"
-	redisEverysec = "Redis (everysec) with a relay"
 	natsUndelayed = "NATS, durable, three nodes"
 	nodesWithRule = "Mainstem, three nodes with a rule"
 	rust          = "Rust server"
@@ -111,35 +93,22 @@ const (
 	natsDurable        = "NATS, durable"
 	natsDurableSharded = "NATS, durable, 3 streams"
 	natsDefault        = "NATS, default"
-	natsDefaultSharded = "NATS, default, 3 streams"
 	etcd               = "etcd"
 )
 
 func isMainstem(server string) bool { return strings.HasPrefix(server, "Mainstem") }
 
-// servers returns the functions that start the servers. The first use of another program builds it in dir.
-func servers(dir string) map[string]startFunc {
+// servers returns the functions that start the servers.
+func servers() map[string]startFunc {
 	const syncAlways = "sync_interval: always"
-	starts := map[string]startFunc{
+	return map[string]startFunc{
 		oneNode:       starter(oneNode, ""),
 		threeNodes:    starter(threeNodes, ""),
 		nodesWithRule: starter(nodesWithRule, ""),
 		plainReads:    startReads(false),
 		gzipReads:     startReads(true),
 		natsUndelayed: func(t *testing.T) running { return startNATS(t, running{}, syncAlways, 1) },
-		smallNode:     startSmall,
-		redisAlways:   func(t *testing.T) running { return startRedis(t, "always", dir) },
-		redisEverysec: func(t *testing.T) running { return startRedis(t, "everysec", dir) },
-		withTier:      starter(withTier, ""),
 		rust:          startRust,
-		fewLinks:      startLinked(1000),
-		manyLinks:     startLinked(1_000_000),
-		oneWorker:     startSlowHandlers(1),
-		threeWorkers:  startSlowHandlers(3),
-		fewPending:    startPending(2000),
-		manyPending:   startPending(1_000_000),
-
-		withoutWriteOnce: starter(oneNode, "", "--write-once-above", "1TiB"),
 
 		delayedNodes:       starter(delayedNodes, ""),
 		delayedWithKey:     starter(delayedWithKey, ""),
@@ -147,13 +116,8 @@ func servers(dir string) map[string]startFunc {
 		natsDurable:        natsStarter(syncAlways, 1),
 		natsDurableSharded: natsStarter(syncAlways, 3),
 		natsDefault:        natsStarter("", 1),
-		natsDefaultSharded: natsStarter("", 3),
 		etcd:               startEtcd,
 	}
-	for _, w := range ways {
-		starts[w.name] = starter(w.name, "")
-	}
-	return starts
 }
 
 // base is the path of all streams.
@@ -161,15 +125,14 @@ const base = "/v1/stream"
 
 func quiet() []string { return []string{"--log-level", "error"} }
 
-func startOne(t *testing.T, program string, args ...string) running {
+func startOne(t *testing.T, program string) running {
 	n := harness.NewNode(t, harness.Dir(t), "a")
 	admin := harness.FreeAddr(t)
-	n.Program, n.Args = program, slices.Concat(quiet(), []string{"--admin-addr", admin}, args)
+	n.Program, n.Args = program, append(quiet(), "--admin-addr", admin)
 	n.Start()
 	n.WaitReady()
-	r := running{writes: []string{n.URL() + base}, reads: []string{n.URL() + base}, pids: []int{n.Pid()},
+	r := running{writes: []string{n.URL() + base}, pids: []int{n.Pid()},
 		nodes: []node{{"http://" + admin, n.Dir}}}
-	r.storedBytes = func() float64 { return tableBytes(t, r) }
 	r.restartCold = func() error {
 		takeSnapshot(t, r)
 		n.Stop()
@@ -210,15 +173,6 @@ func takeSnapshot(t *testing.T, r running) {
 	})
 }
 
-// tableBytes returns the size of the tables of all nodes after a snapshot.
-func tableBytes(t *testing.T, r running) (sum float64) {
-	takeSnapshot(t, r)
-	for _, n := range r.nodes {
-		sum += sizeOfFiles(t, filepath.Join(n.dir, "database", "*", "*.sst"))
-	}
-	return sum
-}
-
 func sizeOfFiles(t *testing.T, pattern string) (sum float64) {
 	paths, _ := filepath.Glob(pattern)
 	if len(paths) == 0 {
@@ -250,8 +204,6 @@ func startThree(t *testing.T, program string, args ...string) running {
 		r.writes, r.nodes = append(r.writes, n.URL()+base), append(r.nodes, node{"http://" + admin, n.Dir})
 	}
 	r.launch(t, c)
-	r.reads = r.writes[:2]
-	r.storedBytes = func() float64 { return tableBytes(t, r) }
 	return r
 }
 
@@ -284,7 +236,7 @@ func startRust(t *testing.T) running {
 		waitFor(t, url+"/warm-up", http.MethodPut)
 	}
 	start()
-	return running{writes: []string{url}, reads: []string{url}, pids: []int{p.Pid()}, restartCold: func() error {
+	return running{writes: []string{url}, pids: []int{p.Pid()}, restartCold: func() error {
 		p.Kill()
 		start()
 		return dropPageCache()

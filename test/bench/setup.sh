@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds NATS, etcd and their load generator in bin/bench, and installs the npm packages of NATS.
 # With the argument rust, it instead installs the Rust server with cargo. The first load that needs this server does so.
-# With the argument recipe or dbos, it prepares this rival of make bench-turns or make bench-runs.
+# With the argument recipe, it prepares the rival of a chat's turn.
 # With the argument clients, it installs only NATS and its clients for JavaScript and Python.
 # It skips what is installed already.
 set -euo pipefail
@@ -31,7 +31,7 @@ clients)
 rust)
   [ -x "$bin/rust/bin/durable-streams-server" ] || cargo install durable-streams --version 0.1.5 --locked --root "$bin/rust"
   ;;
-*)
+recipe)
   if ! command -v redis-server >/dev/null || ! compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null; then
     echo "Postgres or Redis is missing; install Debian's packages postgresql and redis-server" >&2
     exit 1

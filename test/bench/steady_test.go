@@ -56,16 +56,11 @@ func steadyRow(name string, c bench.Config, flags ...string) row {
 }
 
 func steadySection() section {
-	atSizeLimit := func(name string, size, streams int) row {
-		return steadyRow(name, bench.Config{Size: size, Streams: streams, Duration: time.Minute},
-			fmt.Sprint("-retain-bytes=", retainedBytes/streams))
-	}
-	return section{title: "Steady state", text: steadyText, columns: true, leads: true, rows: []row{
-		atSizeLimit("1 KiB, 10,000 streams at a size limit", 1<<10, 10_000),
+	return section{title: "Steady state", text: steadyText, columns: true, rows: []row{
 		steadyRow("1 KiB, 10,000 streams at an age limit", bench.Config{Size: 1 << 10, Streams: 10_000, Duration: time.Minute},
 			"-retain-age=15s"),
-		atSizeLimit("4 KiB, 256 streams at a size limit", 4<<10, 256),
-		steadyRow("4 KiB, 256 streams, up to 3 GB", bench.Config{Size: 4 << 10, Streams: 256, Megabytes: 3000}),
+		steadyRow("4 KiB, 256 streams at a size limit", bench.Config{Size: 4 << 10, Streams: 256, Duration: time.Minute},
+			fmt.Sprint("-retain-bytes=", retainedBytes/256)),
 		steadyRow("4 KiB, first appends to 100,000 streams", bench.Config{Size: 4 << 10, Streams: 100_000, Megabytes: 900}),
 	}}
 }
@@ -74,7 +69,7 @@ func growthSection() section {
 	r := steadyRow("1 KiB, up to 15 GB", bench.Config{Size: 1 << 10, Streams: 256, Megabytes: 15_000})
 	r.servers, r.once, r.ownBaseline = []string{oneNode}, true, true
 	r.values = []value{figure("first tenth", "appends/s"), figure("last tenth", "appends/s"), longestPause, nodeMemory, nodeDisk}
-	return section{title: "Growth", text: growthText, columns: true, leads: true, onRequest: true, rows: []row{r}}
+	return section{title: "Growth", text: growthText, columns: true, onRequest: true, rows: []row{r}}
 }
 
 func runSteady(t *testing.T, s running, c bench.Config, flags ...string) (*bench.Result, error) {

@@ -33,7 +33,7 @@ func newBenchCommand(in Invocation) *cobra.Command {
 			"The command reads all data back. If the server has lost, duplicated, reordered or rejected messages, " +
 			"the exit code is 1. The command needs CPU time itself. If it runs on the same machine as the server, " +
 			"compare the result only with other results from this machine.\n\n" +
-			"These arguments give the loads of docs/benchmarks.md:\n\n" +
+			"These arguments give typical loads:\n\n" +
 			"    1 writer     append --connections 1 --streams 1\n" +
 			"    256 writers  append --connections 256 --streams 256\n" +
 			"    batches      batch --connections 4 --streams 4\n" +

@@ -1,4 +1,4 @@
-// Compares the CPU time of `append` in both packages with that of the clients of NATS. `make bench-appends` runs it. It
+// Compares the CPU time of `append` in both packages with that of the clients of NATS. `make bench` runs it. It
 // writes its section of docs/benchmarks.md; with the argument --print, it only prints the section.
 import { execFile } from "node:child_process"
 import { join } from "node:path"
@@ -62,7 +62,7 @@ for (const [name, load] of Object.entries(loads)) {
 const section = `${title}
 
 This section compares the CPU time that an application spends on one call of \`append\` with that of JetStream's \`publish\` in
-@nats-io/jetstream 3.4.0 and nats-py 2.17.0. Lower is better. \`make bench-appends\` measures only this section.
+@nats-io/jetstream 3.4.0 and nats-py 2.17.0. Lower is better.
 
 Each call sends an event of about 150 bytes to the next of 5,000 streams or subjects; one at a time, to the next of 100. Both servers have one
 node. NATS has its defaults, and needs no call to create a subject. Mainstem has an API key and no proxy, so its clients

@@ -1,6 +1,5 @@
-// Compares the cost of a turn of a chat with Mainstem, and with Postgres, Redis and resumable-stream. `make
-// bench-turns` runs it. It writes its section of docs/benchmarks.md; with the argument --print, it only prints the
-// section.
+// Compares the cost of a turn of a chat with Mainstem, and with Postgres, Redis and resumable-stream. `make bench`
+// runs it. It writes its section of docs/benchmarks.md; with the argument --print, it only prints the section.
 import { range } from "./public/support.ts"
 import { median, origin, writeSection } from "./sections.bench.ts"
 import { cellsOf, measure, ms, ratioOf, type Result, startNode, startPostgres, startRedis } from "./stores.bench.ts"
@@ -36,7 +35,7 @@ const section = `${title}
 
 One Node.js process serves 20 concurrent chats with the AI SDK. A turn loads the history and sends a user
 message. The model thinks for 200 ms, and then sends 100 tokens in five seconds. A second reader joins after a
-second. \`make bench-turns\` measures only this section.
+second.
 
 The baseline is the usual stack: Postgres for messages, and Redis with \`resumable-stream\`. **It stores no
 tokens.** They stay in application memory, and go through Redis only for a second reader, so a crash loses the
