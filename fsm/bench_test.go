@@ -16,15 +16,16 @@ import (
 
 // appends creates entries of a session that append small messages to several streams in turn.
 type appends struct {
-	n       *node
-	session uint64
-	names   []stream.Name
-	body    stream.Payload
-	next    int
-	entry   []byte
-	log     raft.Log
-	logs    []*raft.Log
-	seq     uint64
+	n         *node
+	session   uint64
+	names     []stream.Name
+	body      stream.Payload
+	next      int
+	producers []string // temporary ones that take turns; nil for none
+	entry     []byte
+	log       raft.Log
+	logs      []*raft.Log
+	seq       uint64
 }
 
 func newAppends(t testing.TB, streams, bytesEach int) *appends {
@@ -56,8 +57,13 @@ func (a *appends) apply(n int) {
 	for range n {
 		name := a.names[a.next%len(a.names)]
 		a.next++
-		a.entry = stream.AppendToEnvelope(a.entry, stream.Append{Name: name, ContentType: "application/json", Body: a.body})
+		c := stream.Append{Name: name, ContentType: "application/json", Body: a.body}
+		if a.producers != nil {
+			c.Producer = &stream.Producer{ID: a.producers[a.next%len(a.producers)], Epoch: uint64(a.next)}
+		}
+		a.entry = stream.AppendToEnvelope(a.entry, c)
 	}
+	stream.RaiseFeatureLevel(a.entry, a.n.level)
 	a.seq++
 	stream.SetSession(a.entry, a.session, a.seq, a.seq)
 	if err := stream.SetTime(a.entry, a.n.now); err != nil {
@@ -66,6 +72,24 @@ func (a *appends) apply(n int) {
 	a.n.index++
 	a.log = raft.Log{Index: a.n.index, Term: 1, Type: raft.LogCommand, Data: a.entry}
 	a.n.ApplyBatch(a.logs)
+}
+
+// BenchmarkTemporaryProducers shows what a temporary producer adds to each of 256 appends in an entry.
+func BenchmarkTemporaryProducers(b *testing.B) {
+	const batch = 256
+	for _, producers := range []int{0, batch} {
+		b.Run(fmt.Sprint(producers, " producers"), func(b *testing.B) {
+			a := newAppends(b, 4096, 256)
+			a.n.level = stream.FeatureLevel
+			for i := range producers {
+				a.producers = append(a.producers, temporaryID(i))
+			}
+			for b.Loop() {
+				a.apply(batch)
+			}
+			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*batch), "ns/append")
+		})
+	}
 }
 
 func BenchmarkApply(b *testing.B) {

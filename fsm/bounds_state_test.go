@@ -33,6 +33,7 @@ const (
 //	forked    a deleted stream with many forks, which have copied its data
 //	chain     the end of a long chain of deleted forks
 //	s         a compacted stream
+//	held      a stream with temporary producers of an older feature level
 type largeState struct {
 	*node
 	*rand.Rand
@@ -96,7 +97,10 @@ func numbered(prefix string, i int) stream.Name { return stream.Name(fmt.Sprint(
 
 func (w *largeState) addStreams() {
 	commands := []stream.Command{create("long/0", ""), create("long/1", ""), create("long/2", ""), create("popular", ""),
-		create("forked", "x"), createJSON("wakes", "[]"), createCompacted, create("chain/0", "")}
+		create("forked", "x"), createJSON("wakes", "[]"), createCompacted, create("chain/0", ""), create("held", "")}
+	for i := range heldProducers {
+		commands = append(commands, temporary(add("held", "x"), i, 0))
+	}
 	for i := range many {
 		commands = append(commands, create(crowdName(i), "x"), forkOf(numbered("fork/", i), "forked", &stream.Offset{}, 1))
 	}

@@ -50,6 +50,8 @@ const (
 	blockKeys   = 2 * stream.BlockDepthMax     // the folders of a name
 	stepLinks   = 256
 	stepRows    = 4096
+
+	heldProducers = 16
 )
 
 func streamBounds() map[string]bound {
@@ -127,6 +129,14 @@ func streamBounds() map[string]bound {
 		"stream.UnblockFolder": {reads: 3, writes: 4, random: func(w *largeState) any {
 			w.applyCounted(blockOf("lifted/", 60, "ann"))
 			return stream.UnblockFolder{Folder: stream.DigestOf("lifted/")}
+		}},
+		"stream.AgeProducers": {writes: stateKeys, random: func(w *largeState) any {
+			w.applyAt(stream.FeatureLevel, temporary(add("popular", "x"), 1, w.index))
+			w.now = w.now.Add(stream.TemporaryProducerLifetime)
+			return stream.AgeProducers{}
+		}},
+		"stream.DropProducers": {reads: stateKeys + 1, writes: stateKeys + 1, random: func(w *largeState) any {
+			return stream.DropProducers{Name: "held", IDs: []string{temporaryID(w.IntN(heldProducers))}}
 		}},
 		"stream.Branch":            {writes: 1, random: func(*largeState) any { return stream.Branch{Skip: 1} }},
 		"stream.ContinueNumbering": {random: func(*largeState) any { return stream.ContinueNumbering{} }},

@@ -22,8 +22,8 @@ const (
 // restMax limits the pause of a task on an idle node.
 const restMax = time.Second
 
-// Sweep removes expired streams, data beyond the retention of a stream and ended blocks until ctx ends. In each
-// interval it submits Expire and Trim commands for the streams that are due. The rules check each
+// Sweep removes expired streams, data beyond the retention of a stream, ended blocks and idle temporary producers until
+// ctx ends. In each interval it submits Expire and Trim commands for the streams that are due. The rules check each
 // command again in the order of the log, so a stream that was renewed in the meantime remains. Only
 // the leader needs to run it.
 func (m *Machine) Sweep(
@@ -42,10 +42,11 @@ func (m *Machine) Sweep(
 			return err
 		})
 	}
-	var trims sync.WaitGroup // They have their own loop, so that a backlog of one kind does not delay the other.
-	trims.Go(func() { run("removal of old data failed", m.trimDue, storage.TrimIndex) })
+	var others sync.WaitGroup // Each kind has its own loop, so that its backlog does not delay the others.
+	others.Go(func() { m.sweepHeldProducers(ctx, submit) })
+	others.Go(func() { run("removal of old data failed", m.trimDue, storage.TrimIndex) })
 	run("removal of expired streams and old data failed", m.sweep, storage.ExpiryIndex, storage.BlockIndex)
-	trims.Wait()
+	others.Wait()
 	m.trims.dueSince.Store(0)
 }
 
@@ -107,6 +108,7 @@ func (m *Machine) sweep(
 		return nil
 	})
 	g.Go(func() error { return m.continueErases(ctx, submit) })
+	g.Go(func() error { return m.sweepTemporaries(ctx, now, submit) })
 	g.Go(func() error { return m.sweepBlocks(ctx, now, submit) })
 	g.Go(func() error {
 		return m.eachDue(storage.ExpiryIndex, now, func(name stream.Name) error { return submit(ctx, stream.Expire{Name: name}) })

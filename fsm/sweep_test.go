@@ -35,7 +35,7 @@ func (l *leader) submit(_ context.Context, c stream.Command) error {
 		l.asked = append(l.asked, c.Name)
 	case stream.Trim:
 		l.asked = append(l.asked, c.Name)
-	case stream.ContinueNumbering:
+	case stream.ContinueNumbering, stream.AgeProducers, stream.DropProducers:
 	default:
 		return fmt.Errorf("sweep submits %T", c)
 	}
@@ -63,13 +63,18 @@ func (l *leader) put(c stream.Command) stream.Result {
 
 func sweeping(t *testing.T, test func(t *testing.T, l *leader)) {
 	t.Helper()
+	sweepingEvery(t, sweepEvery, test)
+}
+
+func sweepingEvery(t *testing.T, interval time.Duration, test func(t *testing.T, l *leader)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		l := &leader{node: openNode(t, vfs.NewMem(), fsm.Config{Log: slog.New(slog.DiscardHandler)})}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			l.Sweep(ctx, sweepEvery, time.Now, l.submit)
+			l.Sweep(ctx, interval, time.Now, l.submit)
 		}()
 		test(t, l)
 		cancel()

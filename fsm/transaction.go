@@ -42,7 +42,8 @@ type transaction struct {
 	dirty          []*cachedStream // streams with uncommitted changes, in order of their first change
 	changedInEntry []*cachedStream // streams whose state must be stored because of the current entry
 	isWakeEvent    bool            // the current command appends a wake event
-	producers      map[producerKey]stream.ProducerState
+	producers      map[producerKey]pendingProducer
+	temporaries    temporaries
 	ids            map[stream.IDKey]stream.IDRecord
 	group          group // commands since the last commit
 
@@ -79,6 +80,12 @@ type producerKey struct {
 	id          string
 }
 
+// pendingProducer is the uncommitted change of a producer of a stream.
+type pendingProducer struct {
+	stream.ProducerState
+	isDropped bool
+}
+
 // pendingRecord contains the appends of one log entry to one incarnation, which become one record.
 type pendingRecord struct {
 	incarnation, start uint64
@@ -104,7 +111,8 @@ func newTransaction(engine *storage.Engine, cachedStreams int) (*transaction, er
 		globals:     engine.Globals(),
 		sessions:    sessions,
 		streams:     newWriterCache(engine, cachedStreams),
-		producers:   map[producerKey]stream.ProducerState{},
+		producers:   map[producerKey]pendingProducer{},
+		temporaries: temporaries{cached: map[string]*temporary{}},
 		ids:         map[stream.IDKey]stream.IDRecord{},
 		recordIndex: map[uint64]int{},
 
@@ -117,6 +125,9 @@ func newTransaction(engine *storage.Engine, cachedStreams int) (*transaction, er
 		return nil, err
 	}
 	if t.branchedAt, err = engine.BranchedAt(); err != nil {
+		return nil, err
+	}
+	if t.temporaries.Generations, err = engine.Generations(); err != nil {
 		return nil, err
 	}
 	if t.hasNumbers, err = engine.HasNumbers(); err != nil {
@@ -161,6 +172,8 @@ func (t *transaction) execute(c stream.Command) (stream.Result, error) {
 		return stream.Result{}, nil // The election has restarted the lease.
 	}
 	switch c := c.(type) {
+	case stream.AgeProducers:
+		t.ageProducers()
 	case stream.Purge:
 		return t.requestPurge(), nil
 	case stream.AdvancePurge:
@@ -201,16 +214,20 @@ func (t *transaction) executeStream(c stream.Command) stream.Result {
 		t.globals.Stored += s.current.StoredBytes() - previous.StoredBytes()
 		t.countStream(s.name, previous, s.current)
 		t.countProducerGrowth(s, previous)
+		t.dropProducers(s)
 		t.countRemoved(s.name, previous, s.current)
 		t.noteUnnumbered(previous, s.current)
 		t.previous = append(t.previous, previousState{s, previous})
 	}
 	t.countProducers(&t.change)
 	for _, p := range t.change.Producers {
-		t.producers[producerKey{p.Incarnation, p.ID}] = p.State
+		t.producers[producerKey{p.Incarnation, p.ID}] = pendingProducer{ProducerState: p.State}
 		for _, changed := range t.previous {
 			changed.stream.putProducer(p)
 		}
+	}
+	if t.change.LastAppend.Producer != "" {
+		t.temporaries.put(t.change.LastAppend, t.globals.Now, t.batch)
 	}
 	t.changeIDs()
 	for _, w := range t.change.Writes {
@@ -449,11 +466,16 @@ func (t *transaction) stage() []committedStream {
 	}
 	t.dirty = t.dirty[:0]
 	for key, p := range t.producers {
-		t.buf = stream.AppendProducerState(t.buf[:0], p)
+		if p.isDropped {
+			t.batch.DeleteProducer(key.incarnation, key.id)
+			continue
+		}
+		t.buf = stream.AppendProducerState(t.buf[:0], p.ProducerState)
 		t.batch.PutProducer(key.incarnation, key.id, t.buf)
 	}
 	clear(t.producers)
 	clear(t.prefixes)
+	t.temporaries.stage(t.batch)
 	t.stageIDs()
 	t.stageRows(t.batch)
 	t.stageUsage(t.batch)

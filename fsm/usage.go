@@ -91,6 +91,15 @@ func (u *usage) countProducer(incarnation uint64, id string) {
 	u.globals.Usage.Bytes += one.Bytes
 }
 
+func (u *usage) uncountProducer(incarnation uint64, id string) {
+	if u.globals.Census.HasProducer(incarnation, id) {
+		all, one := u.ProducerUsage(incarnation), stream.UsageOfProducer(id)
+		all.Subtract(one)
+		u.producers[incarnation] = all
+		u.globals.Usage.Bytes -= one.Bytes
+	}
+}
+
 // countLink counts a link that was added or removed.
 func (u *usage) countLink(c subs.LinkChange, existed bool) {
 	if existed == c.Removed && u.globals.Census.HasLink(c.Number, c.Name) {

@@ -20,7 +20,7 @@ func (t *transaction) Producer(incarnation uint64, id string) (stream.ProducerSt
 		return p.State, true
 	}
 	if p, ok := t.producers[producerKey{incarnation, id}]; ok {
-		return p, true
+		return p.ProducerState, !p.isDropped
 	}
 	encoded, ok, err := t.engine.Producer(incarnation, id)
 	must(err)

@@ -52,7 +52,7 @@ func (s *Server) performAppend(ctx context.Context, a *appendRequest) (r appendR
 	}
 	r.status = http.StatusNoContent
 	if cmd.Producer != nil && !cmd.Body.Empty() {
-		if r.Producer != nil && !r.Duplicate { // For a producer, 204 means a duplicate (§5.2.1).
+		if r.Producer != nil && (!r.Duplicate || r.Replayed) { // For a producer, 204 means a duplicate with the current tail (§5.2.1).
 			r.status = http.StatusOK
 		}
 		if a.wantsTicket {

@@ -69,7 +69,13 @@ func (s *Server) ticketKey() []byte { return []byte(s.cfg.ListingSecret() + s.cl
 // The subject of a ticket is what it permits. A name contains no space and no control character, so subjects of different
 // kinds differ.
 
-func appendSubject(name stream.Name, producer string) string { return string(name) + " " + producer }
+// appendSubject is the same for all temporary producers, because a client takes any idle one for an append.
+func appendSubject(name stream.Name, producer string) string {
+	if stream.IsTemporaryProducer(producer) {
+		producer = stream.TemporaryProducerPrefix
+	}
+	return string(name) + " " + producer
+}
 
 func directSubject(r *http.Request) string { return "\ndirect " + r.Host }
 

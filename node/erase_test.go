@@ -39,14 +39,15 @@ var commands = []stream.Command{
 	stream.ExpireLease{}, stream.Probe{}, stream.Compact{}, stream.TierCommand{}, stream.RewindTime{}, stream.ContinueErase{},
 	stream.Branch{}, stream.ContinueNumbering{}, stream.SetPolicy{}, stream.Purge{}, stream.AdvancePurge{},
 	stream.ClearUnreadable{}, stream.SetLabels{}, stream.BlockFolder{}, stream.UnblockFolder{},
+	stream.AgeProducers{}, stream.DropProducers{},
 }
 
 // unmarked matches the fields of text or bytes that need no mark.
 var unmarked = regexp.MustCompile(strings.Join([]string{
 	`^\w+\.Name$`, `^Create\.Fork\.Source$`, // Names are never erased.
-	`\.Lifetime\.text$`,                  // a time
-	`^Create\.Body\.Packed$`,             // Only an append is packed.
-	`^ChecksumRange\.`, `^TierCommand\.`, // The leader fills them.
+	`\.Lifetime\.text$`,                                      // a time
+	`^Create\.Body\.Packed$`,                                 // Only an append is packed.
+	`^ChecksumRange\.`, `^TierCommand\.`, `^DropProducers\.`, // The leader fills them.
 	`^(Block|Unblock)Folder\.(Folder|Client|Sealed)$`, // digests and an encrypted name; see TestABlockLeavesNoName
 	`^SubscriptionCommand\.`,                          // A subscription stays after an erase; see TestEraseRemovesTheErrorsOfHandlers.
 }, "|"))

@@ -55,6 +55,11 @@ func (b *Batch) PutProducer(incarnation uint64, id string, encoded []byte) {
 	b.producers = append(b.producers, incarnation)
 }
 
+// DeleteProducer removes a producer.
+func (b *Batch) DeleteProducer(incarnation uint64, id string) {
+	b.delete(appendProducerKey(b.key[:0], incarnation, id))
+}
+
 // PutRecord stores a record at pos. Its value is the concatenation of encoded.
 func (b *Batch) PutRecord(incarnation, pos uint64, encoded ...[]byte) {
 	size := b.put(appendDataKey(b.key[:0], incarnation, pos), encoded...)

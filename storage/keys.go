@@ -45,6 +45,8 @@ import (
 //	x deadline name     expiry index
 //	y table ...         tables of the tier; see tier.go
 //	z name              note of the tail of a stream, which differs between replicas; see tails.go
+//	{                   Generations of the temporary producers
+//	{ generation id     last append of a temporary producer
 //	~ number            never exists; see manifest.go
 //
 // Numbers are big-endian, so that keys have the same order as the numbers.
@@ -77,6 +79,7 @@ const (
 	prefixExpiry       = 'x'
 	prefixTier         = 'y'
 	prefixNote         = 'z'
+	prefixTemporary    = '{'
 	prefixFiller       = '~'
 )
 

@@ -51,7 +51,7 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 		"hold", "seal", "release", "mode", "recall", "unclaim", "branch",
 		"create-if", "append-if", "delete-if", "trim-if", "erase-if", "set-policy-if", "clear-unreadable",
 		"block", "unblock",
-		"create-labels", "append-labels", "set-labels", "block-sealed"}
+		"create-labels", "append-labels", "set-labels", "block-sealed", "age-producers", "drop-producers"}
 	return names, map[string]Command{
 		"fork-loaded": Create{Name: "f",
 			Fork: &Fork{Source: "a", Offset: &sampleOffset, SubOffset: 1,
@@ -84,6 +84,8 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 		"block":             BlockFolder{DigestOf("a/"), 300, DigestOf("key app"), 1000, ""},
 		"block-sealed":      BlockFolder{DigestOf("a/"), 300, DigestOf("key app"), 1000, "sealed"},
 		"unblock":           UnblockFolder{DigestOf("a/"), true},
+		"age-producers":     AgeProducers{},
+		"drop-producers":    DropProducers{"a", []string{"temp~0123456789abcdef", "temp~0123456789abcdeg"}},
 		"probe":             Probe{},
 		"rewind time":       RewindTime{},
 
@@ -244,6 +246,13 @@ func sampleResults() []Result {
 		{Rejection: &Rejection{Code: ProducerGap, Expected: 3, Received: 900}},
 		{Rejection: &Rejection{Code: ConfigMismatch, Detail: "another content type"}},
 		{},
+	}
+}
+
+func TestAReplayedResultSurvivesItsEncoding(t *testing.T) {
+	want := []Result{{Outcome: Outcome{Next: sampleOffset, NextIndex: IndexOf(3), Duplicate: true, Replayed: true, Producer: &ProducerState{Epoch: 4}}}}
+	if got, err := DecodeResults(AppendResults(nil, want)); err != nil || !reflect.DeepEqual(got, want) {
+		t.Fatalf("got %+v, %v; want %+v", got, err, want)
 	}
 }
 

@@ -218,6 +218,8 @@ const (
 	kindSetLabels
 	kindBlockFolder
 	kindUnblockFolder
+	kindAgeProducers
+	kindDropProducers
 )
 
 // addsData reports whether commands of this kind add data. The others are accepted when a disk is
@@ -227,7 +229,7 @@ func (k commandKind) addsData() bool {
 	switch k {
 	case kindDelete, kindTouch, kindExpire, kindOpenSession, kindChecksumRange, kindTrim, kindErase, kindRenewLease,
 		kindTier, kindRewindTime, kindSetPolicy, kindContinueErase, kindPurge, kindAdvancePurge, kindClearUnreadable,
-		kindBlockFolder, kindUnblockFolder:
+		kindBlockFolder, kindUnblockFolder, kindAgeProducers, kindDropProducers:
 		return false
 	}
 	return true

@@ -50,8 +50,10 @@ func appendFields(b []byte, c Command) []byte {
 		return b
 	case SetPolicy:
 		return appendPolicy(append(b, byte(c.Parts)), c.Policy)
-	case Purge:
+	case Purge, AgeProducers:
 		return b
+	case DropProducers:
+		return c.appendTo(b)
 	case AdvancePurge:
 		return c.appendTo(b)
 	case BlockFolder:
@@ -139,6 +141,10 @@ func decodeCommand(d decoder) (Command, error) {
 		c = BlockFolder{d.digest(), d.uvarint(), d.digest(), d.uvarint(), d.sealed()}
 	case kindUnblockFolder:
 		c = UnblockFolder{d.digest(), d.flags(1) != 0}
+	case kindAgeProducers:
+		c = AgeProducers{}
+	case kindDropProducers:
+		c = d.dropProducers(name)
 	case kindProbe:
 		c = Probe{}
 	case kindRewindTime:

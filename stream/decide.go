@@ -12,6 +12,7 @@ type View interface {
 	UsageView
 	BlockView
 	IDView
+	TemporaryView
 	// Stream returns the state of a stream, or nil if it does not exist. The caller must not change
 	// it.
 	Stream(Name) *State
@@ -63,6 +64,8 @@ type View interface {
 type Change struct {
 	Streams           []StreamChange
 	Producers         []ProducerChange
+	DroppedProducers  []string // of the only stream in Streams
+	LastAppend        LastAppendChange
 	IDs               []IDChange
 	DroppedIDs        []IDTable
 	Writes            []Write
@@ -112,6 +115,7 @@ func (c *Change) Reset() {
 	c.Streams, c.Producers = c.Streams[:0], c.Producers[:0]
 	c.Writes, c.Dropped, c.Allocated, c.OpensSession = c.Writes[:0], c.Dropped[:0], 0, false
 	c.ErasedIncarnation, c.Block = 0, nil
+	c.DroppedProducers, c.LastAppend = nil, LastAppendChange{}
 	c.IDs, c.DroppedIDs = c.IDs[:0], nil
 	c.Freed, c.Cleared, c.Rows, c.Copies = c.Freed[:0], nil, nil, nil
 }
@@ -127,11 +131,13 @@ func Decide(v View, now Time, cmd Command, c *Change) Result {
 	case Create:
 		out, rej = d.create(cmd)
 	case Append:
-		if cmd.Create != nil {
-			out, rej = d.createAndAppend(cmd)
+		if d.hasTemporaryProducer(&cmd) {
+			out, rej = d.appendOnce(cmd)
 		} else {
-			out, rej = d.append(cmd)
+			out, rej = d.appendOrCreate(cmd)
 		}
+	case DropProducers:
+		rej = d.dropProducers(cmd)
 	case SetPolicy:
 		out, rej = d.setPolicy(cmd)
 	case SetLabels:
@@ -161,7 +167,7 @@ func Decide(v View, now Time, cmd Command, c *Change) Result {
 	case Probe, ContinueErase, ContinueNumbering: // change no stream
 	case OpenSession:
 		out = d.openSession()
-	case ChecksumRange, RewindTime, Branch: // change no stream; package fsm handles them
+	case ChecksumRange, RewindTime, Branch, AgeProducers: // change no stream; package fsm handles them
 	default:
 		panic(fmt.Sprintf("stream: no rule for %T", cmd))
 	}

@@ -73,9 +73,9 @@ func (c *Append) CanBeFirst() bool {
 		!c.If.needsStream()
 }
 
-// createAndAppend executes an append that may create its stream. A rejected append creates nothing.
-func (d *decision) createAndAppend(c Append) (Outcome, *Rejection) {
-	if !c.CanBeFirst() {
+// appendOrCreate executes an append, which creates its stream if Append.Create permits. A rejected append creates nothing.
+func (d *decision) appendOrCreate(c Append) (Outcome, *Rejection) {
+	if c.Create == nil || !c.CanBeFirst() {
 		return d.append(c)
 	}
 	d.retireIfErased(c.Name)

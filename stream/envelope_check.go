@@ -44,7 +44,8 @@ func checkCommand(b []byte, level byte, checkSubscription func(encoded []byte) e
 		return levelError(required, level)
 	}
 	switch c := c.(type) {
-	case OpenSession, ChecksumRange, Probe, RewindTime, ContinueErase, ContinueNumbering, Purge, AdvancePurge, UnblockFolder:
+	case OpenSession, ChecksumRange, Probe, RewindTime, ContinueErase, ContinueNumbering, Purge, AdvancePurge, UnblockFolder,
+		AgeProducers:
 		return nil
 	case BlockFolder:
 		if c.Seconds < 1 || c.Seconds > BlockSecondsMax {
@@ -68,6 +69,10 @@ func checkCommand(b []byte, level byte, checkSubscription func(encoded []byte) e
 		}
 	case SetPolicy:
 		if !c.Policy.isInRange() {
+			return errOutOfRange
+		}
+	case DropProducers:
+		if !c.isInRange() {
 			return errOutOfRange
 		}
 	case SetLabels:

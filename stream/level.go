@@ -91,6 +91,8 @@ const (
 	BinaryLeasesFeatureLevel = TimersFeatureLevel
 	// AppendLifetimeFeatureLevel added Append.Lifetime.
 	AppendLifetimeFeatureLevel = 14
+	// TemporaryProducersFeatureLevel keeps temporary producers outside the streams, and forgets idle ones.
+	TemporaryProducersFeatureLevel = 15
 )
 
 // ErrNewerLevel is wrapped by the error for an envelope above FeatureLevel.
@@ -161,6 +163,8 @@ func fieldsFeatureLevel(c Command) byte {
 		return BlocksFeatureLevel
 	case UnblockFolder:
 		return BlocksFeatureLevel
+	case AgeProducers, DropProducers:
+		return TemporaryProducersFeatureLevel
 	case SetLabels:
 		return LabelsFeatureLevel
 	case Create:

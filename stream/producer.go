@@ -54,6 +54,10 @@ func ParseProducer(id, epoch, seq *string) (*Producer, error) {
 		return nil, malformed("Producer-Seq", "is not an integer from 0 to 9007199254740991",
 			"send only digits")
 	}
+	if s != 0 && IsTemporaryProducer(*id) {
+		return nil, malformed("Producer-Seq", "is not 0, and the Producer-Id is that of a temporary producer",
+			"raise the epoch for each append, or send an ID that does not begin with "+TemporaryProducerPrefix)
+	}
 	return &Producer{ID: *id, Epoch: e, Seq: s}, nil
 }
 

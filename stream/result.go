@@ -10,6 +10,7 @@ type Outcome struct {
 	Closed             bool
 	Created            bool   // the command created the stream
 	Duplicate          bool   // the command was executed before
+	Replayed           bool   // with Duplicate: Next, NextIndex and Closed are those of the first execution
 	DuplicateIDs       []byte // indexes of the Append.IDs whose messages were not stored again
 	ContentType        ContentType
 	Producer           *ProducerState // state after the command, if it had producer headers
@@ -37,8 +38,10 @@ const (
 	resultIndex = resultRejected | resultClosed
 	// resultIncarnation and Outcome.Incarnation precede both.
 	resultIncarnation = resultRejected | resultCreated
-	// resultDuplicateIDs and Outcome.DuplicateIDs come first.
+	// resultDuplicateIDs and Outcome.DuplicateIDs precede these.
 	resultDuplicateIDs = resultRejected | resultDuplicate
+	// resultReplayed comes first.
+	resultReplayed = resultRejected | resultProducer
 )
 
 // AppendResult appends the encoding of r to b. Results are stored in sessions and returned to the
@@ -53,6 +56,9 @@ func AppendResult(b []byte, r Result) []byte {
 		return binary.AppendUvarint(b, rej.Received)
 	}
 	o := r.Outcome
+	if o.Replayed {
+		b = append(b, resultReplayed)
+	}
 	if len(o.DuplicateIDs) > 0 {
 		b = appendBytes(append(b, resultDuplicateIDs), o.DuplicateIDs)
 	}
@@ -132,6 +138,10 @@ func (d *decoder) result() Result {
 	var incarnation uint64
 	var duplicates []byte
 	flags := d.byte()
+	replayed := flags == resultReplayed
+	if replayed {
+		flags = d.byte()
+	}
 	if flags == resultDuplicateIDs {
 		duplicates = append(duplicates, d.bytes()...) // the input may be reused
 		flags = d.byte()
@@ -157,6 +167,7 @@ func (d *decoder) result() Result {
 
 		Incarnation:  incarnation,
 		DuplicateIDs: duplicates,
+		Replayed:     replayed,
 	}
 	o.ContentType = d.contentType()
 	if flags&resultProducer != 0 {

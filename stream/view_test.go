@@ -74,6 +74,10 @@ func (r *replica) StoredBytes() (n uint64) {
 // FindID finds nothing. Package fsm tests message IDs.
 func (r *replica) FindID(IDKey) (IDRecord, bool) { return IDRecord{}, false }
 
+// Package fsm also tests temporary producers.
+func (r *replica) HasTemporaryProducers() bool          { return false }
+func (r *replica) LastAppend(string) (LastAppend, bool) { return LastAppend{}, false }
+
 func (r *replica) Producer(incarnation uint64, id string) (ProducerState, bool) {
 	p, ok := r.producers[producerKey{incarnation, id}]
 	return p, ok

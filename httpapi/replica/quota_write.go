@@ -54,6 +54,7 @@ type quotaWrite struct {
 	dataBytes uint64
 	labels    stream.Labels // a change
 	producer  *stream.Producer
+	isFree    bool // The producer is temporary, and needs no room in the folder.
 	mayCreate bool
 	cmd       stream.Command // nil for a wake event
 }
@@ -87,7 +88,7 @@ func (w *quotaWrite) growth() stream.Usage {
 	if w.mayCreate {
 		u = emptyState.Usage(w.name)
 	}
-	if w.producer != nil {
+	if w.producer != nil && !w.isFree {
 		u.Bytes += stream.UsageOfProducer(w.producer.ID).Bytes
 	}
 	if w.labels != "" {
@@ -114,6 +115,8 @@ func (r *Replica) reserve(ctx context.Context, permit *admit.Permit, w quotaWrit
 	if len(r.cfg.Quotas) == 0 || w.growth() == (stream.Usage{}) {
 		return room, nil
 	}
+	w.isFree = w.producer != nil && stream.IsTemporaryProducer(w.producer.ID) &&
+		r.cfg.Cluster.Supports(stream.TemporaryProducersFeatureLevel)
 	for folder, q := range r.cfg.Quotas.Of(w.name) {
 		check := quotaCheck{replica: r, permit: permit, write: w, folder: folder, quota: q, writes: r.writesTo(folder)}
 		switch err := check.admit(ctx); {

@@ -94,6 +94,9 @@ func (l *Load) Run(meanwhile func()) {
 		l.start(func(c *client) { c.createAndDelete(fmt.Sprintf("life-%d", i)) })
 		l.start((*client).readStreams)
 	}
+	for range 2 {
+		l.start(func(c *client) { c.produceTemporarily("prod-0", "prod-1") })
+	}
 	l.start((*client).closeStreams)
 	l.start((*client).forkStreams)
 	l.start((*client).eraseSources)

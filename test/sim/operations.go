@@ -27,22 +27,41 @@ func (c *client) write() {
 func (c *client) produce(name string) {
 	producer := fmt.Sprintf("p%d", c.id)
 	for seq := 0; c.nextNode(); seq++ {
-		data := c.payload()
-		h := headersOf(name)
-		h["Producer-Id"], h["Producer-Epoch"], h["Producer-Seq"] = producer, "0", fmt.Sprint(seq)
-		for {
-			o := c.do(&Op{Kind: Append, Stream: name, Data: data, Producer: producer, Seq: seq}, "POST", "", h, data)
-			if o.Outcome() == Succeeded {
-				c.saveOffset(o)
-				break
+		if !c.appendAs(stream.Producer{ID: producer, Seq: uint64(seq)}, name) {
+			return
+		}
+	}
+}
+
+// produceTemporarily appends to random streams as the client libraries do. From time to time, it takes a new producer.
+func (c *client) produceTemporarily(names ...string) {
+	for n := uint64(0); c.nextNode(); n++ {
+		p := stream.Producer{ID: fmt.Sprintf("%s%08d-%08d", stream.TemporaryProducerPrefix, c.id, n/8), Epoch: n % 8}
+		if !c.appendAs(p, names[c.rng.IntN(len(names))]) {
+			return
+		}
+	}
+}
+
+// appendAs repeats an append until it is acknowledged, and reports whether it was. A temporary producer sometimes goes
+// on, as if the acknowledgement was lost.
+func (c *client) appendAs(p stream.Producer, name string) bool {
+	data, h := c.payload(), headersOf(name)
+	h["Producer-Id"], h["Producer-Epoch"], h["Producer-Seq"] = p.ID, fmt.Sprint(p.Epoch), fmt.Sprint(p.Seq)
+	for {
+		o := c.do(&Op{Kind: Append, Stream: name, Data: data, Producer: p.ID, Seq: int(p.Seq)}, "POST", "", h, data)
+		switch {
+		case o.Outcome() == Succeeded:
+			c.saveOffset(o)
+			if !stream.IsTemporaryProducer(p.ID) || c.rng.IntN(4) > 0 {
+				return true
 			}
-			if o.Status != 0 && o.Status != 503 {
-				c.History.Errorf("a producer without gaps was rejected: %v", o)
-				return
-			}
-			if !c.nextNode() {
-				return
-			}
+		case o.Status != 0 && o.Status != 503:
+			c.History.Errorf("a producer without gaps was rejected: %v", o)
+			return false
+		}
+		if !c.nextNode() {
+			return false
 		}
 	}
 }

@@ -1,0 +1,192 @@
+package fsm_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"mainstem/fsm"
+	"mainstem/stream"
+)
+
+const (
+	heldLevel = stream.TemporaryProducersFeatureLevel - 1
+	lifetime  = stream.TemporaryProducerLifetime
+)
+
+func temporaryID(number int) string {
+	return fmt.Sprintf("%s%026d", stream.TemporaryProducerPrefix, number)
+}
+
+func temporary(c stream.Append, number int, epoch uint64) stream.Append {
+	c.Producer = &stream.Producer{ID: temporaryID(number), Epoch: epoch}
+	return c
+}
+
+func newCurrentNode(t *testing.T) *node {
+	n := newNode(t)
+	n.level = stream.FeatureLevel
+	return n
+}
+
+// dropCaches replaces the machine by one without caches.
+func (n *node) dropCaches() {
+	n.t.Helper()
+	var err error
+	if n.Machine, err = fsm.New(n.engine, fsm.Config{}); err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+func (n *node) wantData(name stream.Name, want string) {
+	n.t.Helper()
+	if _, got := n.readAll(name, 1<<20); got != want {
+		n.t.Fatalf("%s has %q, want %q", name, got, want)
+	}
+}
+
+func TestTheRetryOfATemporaryProducerGetsTheFirstResult(t *testing.T) {
+	for name, meanwhile := range map[string][]stream.Command{
+		"append":   {add("a", "y")},
+		"close":    {stream.Append{Name: "a", Close: true}},
+		"delete":   {stream.Delete{Name: "a"}},
+		"recreate": {stream.Delete{Name: "a"}, create("a", "new")},
+		"erase":    {forkOf("b", "a", nil, 0), stream.Delete{Name: "a"}, stream.Erase{Name: "a"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n, c := newCurrentNode(t), temporary(add("a", "x"), 1, 0)
+			c.Create, c.IfMatch, c.Seq = &stream.Policy{}, &stream.Offset{}, "1"
+			want := n.must(c)
+			n.apply(meanwhile...)
+			before := n.view()
+			for range 2 { // from the cache, and from the database
+				got := n.must(c)
+				if !got.Duplicate || !got.Replayed || got.Next != want.Next || got.NextIndex != want.NextIndex || got.Closed {
+					t.Fatalf("got %+v, want a replay of %+v", got, want)
+				}
+				n.dropCaches()
+			}
+			if after := n.view(); !slices.Equal(after, before) {
+				t.Fatalf("the streams are %v after the retry, want %v", after, before)
+			}
+		})
+	}
+}
+
+func TestATemporaryProducerFencesOtherUsesOfItsEpochs(t *testing.T) {
+	n := newCurrentNode(t)
+	n.apply(create("a", ""), create("b", ""), temporary(add("b", "x"), 1, 5))
+	for _, c := range []stream.Append{temporary(add("a", "late"), 1, 4), temporary(add("a", "copy"), 1, 5)} {
+		if rej := n.apply(c)[0].Rejection; rej == nil || rej.Code != stream.ProducerFenced {
+			t.Fatalf("%s: got %v, want a fence", c.Body.Data, rej)
+		}
+	}
+	n.apply(temporary(add("missing", "x"), 1, 6), create("missing", ""), temporary(add("missing", "x"), 1, 6))
+	n.wantData("missing", "x")
+	n.wantData("a", "")
+}
+
+func TestATemporaryProducerLastsForItsLifetime(t *testing.T) {
+	n := newCurrentNode(t)
+	n.apply(create("a", ""), temporary(add("a", "1"), 1, 0))
+	n.now = n.now.Add(lifetime) - 1
+	last := temporary(add("a", "2"), 2, 0) // at the end of its generation
+	n.apply(stream.AgeProducers{}, last)
+	for _, pause := range []time.Duration{24 * time.Hour, 0, lifetime - time.Millisecond} { // The clock jumps.
+		n.now = n.now.Add(pause)
+		n.apply(stream.AgeProducers{}, last)
+		n.wantData("a", "12")
+	}
+	n.now++
+	n.apply(stream.AgeProducers{}, last)
+	n.wantData("a", "122")
+}
+
+func TestARetryIsRecognizedAfterTheLevelHasRisen(t *testing.T) {
+	n, c := newNode(t), temporary(add("a", "x"), 1, 3)
+	n.applyAt(heldLevel, create("a", ""), c)
+	n.applyAt(stream.FeatureLevel, c, temporary(add("a", "late"), 1, 2), temporary(add("a", "y"), 1, 4))
+	n.applyAt(heldLevel, temporary(add("a", "y"), 1, 4))
+	n.wantData("a", "xy")
+}
+
+// The clients of the first half write while the cluster holds its level.
+func TestShortLivedClientsLeaveNothingBehind(t *testing.T) {
+	remains := func(clients int) (usage stream.Usage, keys uint64) {
+		sweepingEvery(t, time.Minute, func(t *testing.T, l *leader) {
+			sensor := create("tenant/sensor", "")
+			sensor.Retention.Age = 60
+			l.level = heldLevel
+			l.put(sensor)
+			l.put(producedBy(sensor.Name, "named"))
+			if _, err := l.FolderUsage("tenant"); err != nil { // The tally must follow the removal.
+				t.Fatal(err)
+			}
+			for i := range clients {
+				if i == clients/2 {
+					l.level = stream.FeatureLevel
+				}
+				if r := l.put(temporary(add(sensor.Name, "x"), i, 0)); r.Rejection != nil {
+					t.Fatal(r.Rejection)
+				}
+			}
+			time.Sleep(3 * lifetime)
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			usage, _ = l.FolderUsage("tenant")
+			if want, _ := l.recount(); usage != want || l.engine.Globals().Usage != want {
+				t.Fatalf("the folder uses %+v and the cluster %+v, want %+v", usage, l.engine.Globals().Usage, want)
+			}
+			if _, ok, _ := l.Producer(sensor.Name, "named"); !ok {
+				t.Fatal("the named producer is gone")
+			}
+			keys = l.checksum().Keys
+		})
+		return usage, keys
+	}
+	wantUsage, wantKeys := remains(100)
+	if usage, keys := remains(10_000); usage != wantUsage || keys > wantKeys {
+		t.Fatalf("10,000 clients leave %+v and %d keys, and 100 leave %+v and %d", usage, keys, wantUsage, wantKeys)
+	}
+}
+
+// One replica commits random groups of entries. The other loses its caches after each entry.
+func TestTemporaryProducersAreEqualOnAllReplicas(t *testing.T) {
+	g, now := rand.New(rand.NewPCG(1, 2)), epoch
+	var logs []*raft.Log
+	for i := range 400 {
+		name, number := scriptNames[g.IntN(2)], g.IntN(6)
+		choices := []stream.Command{create(name, ""), temporary(add(name, "x"), number, uint64(g.IntN(3)))}
+		level := byte(heldLevel)
+		if i > 60 {
+			level = stream.FeatureLevel
+			choices = append(choices, choices[1], stream.AgeProducers{}, stream.DropProducers{Name: name, IDs: []string{temporaryID(number)}})
+		}
+		if i%100 == 99 {
+			choices = []stream.Command{stream.Delete{Name: name}}
+		}
+		now = now.Add(time.Duration(g.Int64N(int64(lifetime / 3))))
+		l := entry(uint64(i+1), now, choices[g.IntN(len(choices))])
+		stream.RaiseFeatureLevel(l.Data, level)
+		logs = append(logs, l)
+	}
+	grouped, restarting := newNode(t), newNode(t)
+	for len(logs) > 0 {
+		group := logs[:min(len(logs), 1+g.IntN(40))]
+		logs = logs[len(group):]
+		for i, got := range grouped.ApplyBatch(group) {
+			restarting.dropCaches()
+			if want := restarting.Apply(group[i]); !reflect.DeepEqual(got, want) {
+				t.Fatalf("entry %d: got %+v, want %+v", group[i].Index, got, want)
+			}
+		}
+		if got, want := grouped.checksum(), restarting.checksum(); got != want {
+			t.Fatalf("entry %d: the checksum is %v, want %v", group[len(group)-1].Index, got, want)
+		}
+	}
+}
