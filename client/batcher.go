@@ -38,12 +38,13 @@ type batcher struct {
 	client *Client
 	url    string
 
-	mu      sync.Mutex // guards the next fields
-	calls   int
-	ticket  string // "" if there is none
-	renewAt time.Time
-	asking  <-chan struct{} // ends with a request for a ticket; nil if no call has to wait
-	open    *sharedRequest  // takes further parts; can be nil
+	mu       sync.Mutex // guards the next fields
+	calls    int
+	bytesMax int    // of a batch; it shrinks if the node or a proxy has a lower body limit
+	ticket   string // "" if there is none
+	renewAt  time.Time
+	asking   <-chan struct{} // ends with a request for a ticket; nil if no call has to wait
+	open     *sharedRequest  // takes further parts; can be nil
 }
 
 type sharedRequest struct {
@@ -84,7 +85,7 @@ func newBatcher(c *Client) *batcher {
 	if !c.ownsHTTP || c.authorization == "" && c.tokens == nil || c.retryTimeout < 0 || isStream {
 		return nil
 	}
-	return &batcher{client: c, url: base.ResolveReference(&url.URL{Path: appendsPath}).String()}
+	return &batcher{client: c, bytesMax: batchBytesMax, url: base.ResolveReference(&url.URL{Path: appendsPath}).String()}
 }
 
 // fitsPart reports whether a part can express an append.
@@ -115,6 +116,7 @@ func (b *batcher) append(ctx context.Context, name string, r request) (Info, err
 		return b.client.change(ctx, name, r)
 	}
 	p.Body = string(r.body)
+	sentAt := time.Now()
 	result, err := b.share(ctx, p)
 	// Only a single request reports whether the stream of a duplicate is closed.
 	isDuplicate := result.Duplicate == "true" || p.ProducerID != "" && result.Status == http.StatusNoContent
@@ -124,6 +126,7 @@ func (b *batcher) append(ctx context.Context, name string, r request) (Info, err
 	case err == nil || notExecuted(err):
 	case r.idempotent:
 		r.isUncertain = true
+		r.temporary.noteUncertain(sentAt)
 	case errors.Is(err, ErrOutcomeUnknown):
 		return Info{}, err
 	default:
@@ -186,13 +189,14 @@ func (b *batcher) takeTicket(res *http.Response) {
 
 // share adds a part to the next batch. The result has no status if no other part has joined it.
 func (b *batcher) share(ctx context.Context, p part) (partResult, error) {
+	size := len(p.Body) + len(p.Stream) + len(p.MessageID) + len(p.ProducerID)
 	b.mu.Lock()
-	if b.open == nil || len(b.open.parts) == partsMax || b.open.size >= batchBytesMax {
+	if b.open == nil || len(b.open.parts) == partsMax || b.open.size+size > b.bytesMax {
 		b.open = &sharedRequest{done: make(chan struct{})}
 		go b.send(context.WithoutCancel(ctx), b.open) // ends with its request, or with the client
 	}
 	joined, index := b.open, len(b.open.parts)
-	joined.parts, joined.size = append(joined.parts, p), joined.size+len(p.Body)+len(p.Stream)+len(p.MessageID)+len(p.ProducerID)
+	joined.parts, joined.size = append(joined.parts, p), joined.size+size
 	b.mu.Unlock()
 	select {
 	case <-joined.done:
@@ -226,6 +230,9 @@ func (b *batcher) send(ctx context.Context, joined *sharedRequest) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		b.renewAt = time.Now() // The appends that now go alone get a new ticket.
+		if responseIn(joined.err).Status == http.StatusRequestEntityTooLarge {
+			b.bytesMax = min(b.bytesMax, joined.size/2)
+		}
 	}
 }
 

@@ -2,10 +2,12 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"path"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -78,29 +80,40 @@ func TestOnlyADirectConnectionCarriesBatches(t *testing.T) {
 		"an older node":        {"", "", false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			var batches, singles, unknown atomic.Int64
+			var batches, singles atomic.Int64
+			var batched sync.Map // the producer of each stream in a batch
 			client := behind(t, func(r *http.Request) (http.Header, error) {
 				time.Sleep(time.Millisecond)
 				if r.URL.Path == appendsPath {
 					batches.Add(1)
+					var parts []part
+					if err := json.NewDecoder(r.Body).Decode(&parts); err != nil {
+						t.Error(err)
+					}
+					for _, p := range parts {
+						batched.Store(p.Stream, p.ProducerID+" "+string(p.Epoch))
+					}
 					return nil, io.ErrUnexpectedEOF
 				}
 				singles.Add(1)
+				// An append can follow its broken batch only with the same producer.
+				producer := r.Header.Get("Producer-Id") + " " + r.Header.Get("Producer-Epoch")
+				if want, ok := batched.Load(path.Base(r.URL.Path)); producer == " " || ok && producer != want {
+					t.Errorf("%s: got the producer %q, want %q", name, producer, want)
+				}
 				return http.Header{"Connection": {c.connection}, "Stream-Direct": {c.direct}}, nil
 			})
 			var calls sync.WaitGroup
 			for i := range 1000 {
 				calls.Go(func() {
-					_, err := client.Append(t.Context(), fmt.Sprint(i), []byte("1"), AppendOptions{ContentType: jsonType})
-					if errors.Is(err, ErrOutcomeUnknown) {
-						unknown.Add(1)
+					if _, err := client.Append(t.Context(), fmt.Sprint(i), []byte("1"), AppendOptions{ContentType: jsonType}); err != nil {
+						t.Error(err)
 					}
 				})
 			}
 			calls.Wait()
-			// An append without a producer or an ID must not follow its broken batch.
-			if (batches.Load() > 0) != c.wantsBatch || singles.Load()+unknown.Load() != 1000 || unknown.Load() < 2*batches.Load() {
-				t.Errorf("%s: got %d batches, %d single appends and %d unknown outcomes", name, batches.Load(), singles.Load(), unknown.Load())
+			if (batches.Load() > 0) != c.wantsBatch || singles.Load() != 1000 {
+				t.Errorf("%s: got %d batches and %d single appends", name, batches.Load(), singles.Load())
 			}
 		})
 	}

@@ -71,6 +71,7 @@ type Client struct {
 	allowStale    bool
 	retrying      func(error)
 	batcher       *batcher // can be nil
+	producers     producerPool
 
 	writers, requests *scope // Close ends them in this order.
 
@@ -142,6 +143,8 @@ type request struct {
 	// silence replaces silenceMax until the response begins, and doubles after each attempt that reaches it. It is 0
 	// for the default.
 	silence time.Duration
+	// temporary is the producer in the header if the client has chosen a temporary one, and otherwise nil.
+	temporary *temporaryProducer
 	// onHeader receives the header of each response, whatever its status. It can be nil.
 	onHeader func(http.Header)
 	// onSuccess receives the response that the caller gets. It can be nil.
@@ -160,6 +163,7 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 		cancel(nil)
 		return nil, err
 	}
+	r.temporary.noteSuccess(res)
 	if r.onSuccess != nil {
 		r.onSuccess(res)
 	}
@@ -171,6 +175,9 @@ func (c *Client) repeat(ctx context.Context, r request) (*http.Response, error) 
 	if ctx.Err() != nil && !r.isUncertain { // The request is not sent, so its outcome is certain.
 		return nil, context.Cause(ctx)
 	}
+	if r.temporary.mayBeForgotten() {
+		return nil, errTooLate
+	}
 	start, p := time.Now(), patience{limit: c.retryTimeout}
 	uncertain := r.isUncertain // an earlier attempt may have been executed
 	var noLeader error         // the last response of a node without a leader
@@ -179,6 +186,9 @@ func (c *Client) repeat(ctx context.Context, r request) (*http.Response, error) 
 		res, err := c.sendWithToken(ctx, r, choice, moves)
 		if err == nil {
 			return res, nil
+		}
+		if !notExecuted(err) {
+			r.temporary.noteUncertain(sentAt)
 		}
 		if r.method == http.MethodHead && responseIn(err).Status == http.StatusServiceUnavailable {
 			err = c.explainHead(ctx, r, err)
@@ -215,7 +225,7 @@ func (c *Client) repeat(ctx context.Context, r request) (*http.Response, error) 
 		if c.retrying != nil && ctx.Err() == nil && isNodeFailure(err) && time.Since(start)+wait > retryNoticeAfter {
 			c.retrying(err)
 		}
-		if tasks.Sleep(ctx, wait) != nil {
+		if tasks.Sleep(ctx, wait) != nil || r.temporary.mayBeForgotten() {
 			return nil, r.finalError(ctx, err, uncertain)
 		}
 		uncertain = uncertain || !notExecuted(err)

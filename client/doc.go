@@ -41,9 +41,10 @@
 // # Retries
 //
 // The client repeats a failed request for up to Config.RetryTimeout if that is safe. Reads, creations
-// and deletions are always safe to repeat. An append is safe to repeat if it has a Producer, because
-// the server then stores the data only once, or if the server did not receive it or rejected it. The
-// delay between two attempts grows from 100 ms to 5 s, and is at least the Retry-After of the server.
+// and deletions are always safe to repeat. So are appends: one without a Producer or an ID gets a temporary
+// producer, which the server remembers for a limited time. Its retries therefore end 5 minutes after the first
+// attempt that may be stored, even with a longer RetryTimeout. The delay between two attempts grows from 100 ms
+// to 5 s, and is at least the Retry-After of the server.
 //
 // All timers count time without progress. The retry timeout begins with the first failure, and does not run while an
 // upload moves or a live read waits for data. An attempt fails if it moves no byte for 90 s. This includes the time
@@ -51,5 +52,5 @@
 //
 // With several nodes, the client probes a node every 2 s while a request waits. If a probe has no response for
 // 3 s and another node responds, the request fails and the client changes the node. The first node may still
-// execute the request later, so the client repeats neither a deletion nor an append without a Producer.
+// execute the request later, so the client does not repeat a deletion.
 package client

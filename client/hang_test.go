@@ -73,7 +73,7 @@ func TestRequestsLeaveANodeThatHangs(t *testing.T) {
 		"body":      {"hangs-in-body", read, nil, 1},
 		"long wait": {"hangs-later", read, nil, 1},
 		"producer":  {"hangs", appendAs(&Producer{ID: "p"}), nil, 1},
-		"append":    {"hangs", appendAs(nil), ErrOutcomeUnknown, 0},
+		"append":    {"hangs", appendAs(nil), nil, 1},
 		"slow":      {"slow", appendAs(nil), nil, 0},
 		"draining":  {"draining", appendAs(nil), nil, 0},
 		"delete":    {"hangs", func(ctx context.Context, c *Client) error { return c.Delete(ctx, "s") }, errHangs, 0},

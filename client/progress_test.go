@@ -234,15 +234,15 @@ func TestTheErrorOfAnUploadKeepsItsType(t *testing.T) {
 }
 
 // A node takes only the beginning of a body while the request waits for memory.
-func TestOnlyAnUploadThatHasNotLeftIsRepeated(t *testing.T) {
+func TestOnlyAnUploadThatHasLeftMayBeStored(t *testing.T) {
 	const size = 1 << 20
-	for taken, wantAttempts := range map[int64]int{16 << 10: 2, size: 1} {
+	for _, taken := range []int64{16 << 10, size} {
 		synctest.Test(t, func(t *testing.T) {
 			attempts := 0
 			var first io.Reader
 			c := roundTripFunc(func(r *http.Request) (*http.Response, error) {
 				if attempts++; attempts > 1 {
-					return respond(http.StatusNoContent, http.NoBody), nil
+					return respond(http.StatusNotFound, http.NoBody), nil
 				}
 				first = r.Body
 				_, _ = io.CopyN(io.Discard, r.Body, taken)
@@ -250,7 +250,7 @@ func TestOnlyAnUploadThatHasNotLeftIsRepeated(t *testing.T) {
 				return nil, r.Context().Err()
 			}).client(t)
 			_, err := c.Append(t.Context(), "s", make([]byte, size), AppendOptions{ContentType: "application/octet-stream"})
-			if attempts != wantAttempts || (err == nil) != (taken < size) || errors.Is(err, ErrOutcomeUnknown) != (taken == size) {
+			if attempts != 2 || !errors.Is(err, ErrNotFound) || errors.Is(err, ErrOutcomeUnknown) != (taken == size) {
 				t.Fatalf("got %v after %d attempts", err, attempts)
 			}
 			if n, _ := io.Copy(io.Discard, first); n != 0 {

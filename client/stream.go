@@ -206,7 +206,7 @@ type Producer struct {
 // AppendOptions describes an append.
 type AppendOptions struct {
 	ContentType string    // must match the stream; required if there is data
-	Producer    *Producer // makes the append safe to repeat; nil for none
+	Producer    *Producer // makes it safe to repeat the call; nil for none
 	Seq         string    // Stream-Seq; "" for none
 	IfMatch     string    // append only if the tail is at this offset, or Start for an empty stream; also Info.ETag; "" for any
 	Close       bool      // close the stream after the append
@@ -232,9 +232,12 @@ type AppendOptions struct {
 //
 // Concurrent calls share requests if the client has a credential and a direct connection to a Mainstem node.
 //
-// If the outcome is unknown, the error matches ErrOutcomeUnknown. With a Producer or an ID, Append repeats the
-// request, and can then return a tail that lies after the appends of other clients. Its outcome remains unknown only
-// if no node responds in time, or if the repetition fails before the server can recognize it, as in a closed stream.
+// Append retries through a failover, and the data is stored once. If no node responds in time, or if a retry is refused
+// before the server can recognize it, the error matches ErrOutcomeUnknown. To repeat the call itself safely, set an ID or
+// a Producer.
+//
+// After a retry with an ID or a Producer, the tail can lie after the appends of other clients. Without them, it is the end
+// of this append, except on other servers and below feature level 15.
 func (c *Client) Append(ctx context.Context, name string, data []byte, options AppendOptions) (next string, err error) {
 	info, err := c.AppendWithInfo(ctx, name, data, options)
 	return info.Next, err
@@ -246,7 +249,25 @@ func (c *Client) AppendWithInfo(ctx context.Context, name string, data []byte, o
 		return Info{}, err
 	}
 	options.Create = options.Create && len(data) > 0 && (options.Producer == nil || options.Producer.Seq == 0)
-	info, err := c.append(ctx, name, data, options)
+	if options.Producer != nil || options.ID != "" || len(data) == 0 || c.retryTimeout < 0 {
+		return c.appendOrCreate(ctx, name, data, options, nil)
+	}
+	info, err := c.producers.use(options, func(p *temporaryProducer) (Info, error) {
+		return c.appendOrCreate(ctx, name, data, options, p)
+	})
+	if responseIn(err).Reason == "TOO_MANY_PRODUCERS" && !errors.Is(err, ErrOutcomeUnknown) { // only below feature level 15
+		return c.appendOrCreate(ctx, name, data, options, nil)
+	}
+	return info, err
+}
+
+// appendOrCreate sends an append, and creates a missing stream if the options say so. temporary can be nil.
+func (c *Client) appendOrCreate(ctx context.Context, name string, data []byte, options AppendOptions,
+	temporary *temporaryProducer) (Info, error) {
+	if temporary != nil {
+		options.Producer = &temporary.Producer
+	}
+	info, err := c.append(ctx, name, data, options, temporary)
 	if !options.Create || responseIn(err).Status != http.StatusNotFound {
 		return info, err
 	}
@@ -255,13 +276,13 @@ func (c *Client) AppendWithInfo(ctx context.Context, name string, data []byte, o
 	if e := responseIn(err); err != nil && (e.Status != http.StatusConflict || e.Reason == "FOLDER_BLOCKED") {
 		return Info{}, err
 	}
-	return c.append(ctx, name, data, options)
+	return c.append(ctx, name, data, options, temporary)
 }
 
-func (c *Client) append(ctx context.Context, name string, data []byte, options AppendOptions) (Info, error) {
+func (c *Client) append(ctx context.Context, name string, data []byte, options AppendOptions, temporary *temporaryProducer) (Info, error) {
 	onlyCloses := options.Close && len(data) == 0
 	isIdentified := options.Producer != nil || options.ID != ""
-	r := request{method: http.MethodPost, header: options.header(), body: data,
+	r := request{method: http.MethodPost, header: options.header(), body: data, temporary: temporary,
 		idempotent: isIdentified || onlyCloses, isAppend: isIdentified}
 	if c.batcher != nil && options.fitsPart(data) {
 		return c.batcher.append(ctx, name, r)

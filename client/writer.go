@@ -172,23 +172,35 @@ func (w *Writer) Append(data []byte, options AppendOptions) (Info, error) {
 	w.appending.Lock()
 	defer w.appending.Unlock()
 	options.ContentType = cmp.Or(options.ContentType, w.contentType)
-	hasProducer := options.Producer != nil || options.ID != ""
-	if !hasProducer {
-		options.Producer = &w.appender
-		defer func() { w.appender.Epoch++ }()
-	}
-	send := func() (Info, error) {
+	send := func(p *Producer, temporary *temporaryProducer) (Info, error) {
+		options.Producer = p
 		r := w.request(options.header(), nil)
-		r.body, r.isAppend = data, true
+		r.body, r.isAppend, r.temporary = data, true, temporary
 		return w.send(w.ctx, r)
 	}
-	tail, err := send()
-	if !hasProducer && isFenced(err) && !errors.Is(err, ErrOutcomeUnknown) { // Another writer has chosen the same ID.
-		w.appender = Producer{ID: rand.Text()}
-		tail, err = send()
+	var tail Info
+	var err error
+	switch {
+	case options.Producer != nil || options.ID != "":
+		tail, err = send(options.Producer, nil)
+		if unknown, ok := errors.AsType[*unknownOutcomeError](err); ok {
+			err = &unknownOutcomeError{cause: unknown.cause, hasProducer: true}
+		}
+	case w.retry == nil:
+		tail, err = w.client.producers.use(options, func(p *temporaryProducer) (Info, error) { return send(&p.Producer, p) })
+	default: // The retries can outlast a temporary producer.
+		tail, err = send(&w.appender, nil)
+		if isFenced(err) && !errors.Is(err, ErrOutcomeUnknown) { // Another writer has chosen the same ID.
+			w.appender = Producer{ID: rand.Text()}
+			tail, err = send(&w.appender, nil)
+		}
+		w.appender.Epoch++
+		if unknown, ok := errors.AsType[*unknownOutcomeError](err); ok {
+			err = &unknownOutcomeError{cause: unknown.cause}
+		}
 	}
-	if unknown, ok := errors.AsType[*unknownOutcomeError](err); ok {
-		return Info{}, &unknownOutcomeError{cause: unknown.cause, hasProducer: hasProducer}
+	if errors.Is(err, ErrOutcomeUnknown) {
+		return Info{}, err
 	}
 	if err != nil && w.ctx.Err() == nil {
 		err = w.explainClosed(w.ctx, err)

@@ -30,9 +30,9 @@ type sender struct {
 	batchBytesMax int
 }
 
-// sharedProducer returns the first producer for Writer.Append. A stream never forgets an ID, so a job that runs each
-// minute would fill it with new ones. Writers therefore take one of a fixed set of IDs, with the time as its epoch.
-// The set is so large that two concurrent writers of a stream rarely take the same ID.
+// sharedProducer returns the first producer for Writer.Append with WriterOptions.Retry. A stream never forgets
+// such an ID, so a job that runs each minute would fill it with new ones. Writers therefore take one of a fixed set of
+// IDs, with the time as its epoch. The set is so large that two concurrent writers of a stream rarely take the same ID.
 // All its IDs need 84 KiB of the state of a stream.
 func sharedProducer() Producer {
 	const count = 4096

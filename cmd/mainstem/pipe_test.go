@@ -272,9 +272,20 @@ func TestPipesShareAFixedSetOfProducers(t *testing.T) {
 		})
 		p := startPipe(t, through, name, "--create", "--lines").write("a\n")
 		awaitData(t, base, name, "a\n")
-		p.write("b\n").end(want.code, "")
+		p.write("b\n")
+		awaitData(t, base, name, want.data)
+		p.end(want.code, "")
 		wantData(t, base, name, want.data)
 	}
+}
+
+func TestAnArgumentIsStoredOnceAfterALostResponse(t *testing.T) {
+	_, base := dev(t, "--max-stream-producers=1")
+	must(t, base, "", "", "append", "s", "a", "--create", "--producer=p") // The stream has no room for another one.
+	var attempts atomic.Int64
+	through := beforeAppend(t, base, "b", func(*http.Request) bool { return attempts.Add(1) == 1 })
+	must(t, through, "", "", "append", "s", "b")
+	wantData(t, base, "s", "ab")
 }
 
 func TestASignalAfterTheEndOfAPipeLeavesTheStreamOpen(t *testing.T) {
@@ -303,8 +314,9 @@ func TestAPipeNeedsNoMoreThanAPlainAppend(t *testing.T) {
 	p.write("b\n").end(0, "")
 	wantData(t, base, "s", "b\n")
 	must(t, base, "", "", "append", "full", "a\n", "--create", "--producer=p")
-	startPipe(t, base, "full", "--lines").write("b\n").end(0, "TOO_MANY_PRODUCERS")
-	wantData(t, base, "full", "a\nb\n")
+	p = startPipe(t, base, "full", "--lines").write("b\n")
+	awaitData(t, base, "full", "a\nb\n")
+	p.end(0, "TOO_MANY_PRODUCERS")
 
 	file := filepath.Join(t.TempDir(), "keys.toml")
 	all, appender := addKey(t, file, "--name=all", "--scopes=admin"), addKey(t, file, "--name=a", "--scopes=append")

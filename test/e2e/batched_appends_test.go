@@ -68,7 +68,7 @@ func batchesAt(n *harness.Node) int {
 	return count
 }
 
-// A third of the streams has IDs, a third has producers, and the others have neither and can get an unknown outcome.
+// A third of the streams has IDs, a third has producers, and the others have neither.
 func TestBatchedAppendsAreStoredOnceAndInOrderThroughKills(t *testing.T) {
 	harness.Parallel(t, harness.Busy)
 	const streams = 60
@@ -76,7 +76,6 @@ func TestBatchedAppendsAreStoredOnceAndInOrderThroughKills(t *testing.T) {
 	c := newGoClient(t, key, cluster.URLs()...)
 	var isDone atomic.Bool
 	var sent [streams]int
-	var unknown [streams][]int
 	var writers errgroup.Group
 	for i := range streams {
 		writers.Go(func() error {
@@ -87,10 +86,7 @@ func TestBatchedAppendsAreStoredOnceAndInOrderThroughKills(t *testing.T) {
 				} else if i%3 == 2 {
 					options.Producer = &client.Producer{ID: "p", Seq: uint64(sent[i])}
 				}
-				_, err := c.Append(t.Context(), fmt.Sprint("s/", i), fmt.Append(nil, sent[i]), options)
-				if i%3 == 0 && errors.Is(err, client.ErrOutcomeUnknown) {
-					unknown[i] = append(unknown[i], sent[i])
-				} else if err != nil {
+				if _, err := c.Append(t.Context(), fmt.Sprint("s/", i), fmt.Append(nil, sent[i]), options); err != nil {
 					return err
 				}
 			}
@@ -121,15 +117,8 @@ func TestBatchedAppendsAreStoredOnceAndInOrderThroughKills(t *testing.T) {
 			}
 			got = append(got, n)
 		}
-		for _, n := range unknown[i] { // It can be stored once, and late.
-			if at := slices.Index(got, n); at >= 0 {
-				got = slices.Delete(got, at, at+1)
-			}
-		}
 		for n := range sent[i] {
-			if !slices.Contains(unknown[i], n) {
-				want = append(want, n)
-			}
+			want = append(want, n)
 		}
 		if !slices.Equal(got, want) {
 			return fmt.Errorf("stream %d: got %v, want %v", i, got, want)
@@ -137,6 +126,29 @@ func TestBatchedAppendsAreStoredOnceAndInOrderThroughKills(t *testing.T) {
 		return nil
 	})
 	cluster.WaitEqual()
+}
+
+func TestBatchesShrinkToTheBodyLimit(t *testing.T) {
+	harness.Parallel(t, harness.Busy)
+	cluster, key := startWithKey(t, 1, "--max-body-bytes=8KiB")
+	c := newGoClient(t, key, cluster.URLs()...)
+	harness.Eventually(t, time.Minute, "a batch within the limit", func() error {
+		concurrently(t, 100, func(i int) error {
+			size, want := 1<<10, error(nil)
+			if i == 50 {
+				size, want = 9<<10, client.ErrInvalid
+			}
+			options := client.AppendOptions{ContentType: "text/plain", Create: true}
+			if _, err := c.Append(t.Context(), "s", []byte(strings.Repeat("x", size)), options); !errors.Is(err, want) {
+				return fmt.Errorf("append %d: got %w, want %v", i, err, want)
+			}
+			return nil
+		})
+		if count := batchesAt(cluster.Nodes[0]); count < 30 {
+			return fmt.Errorf("got %d batches", count)
+		}
+		return nil
+	})
 }
 
 func TestAFirstAppendGetsItsTTLAtBothFeatureLevels(t *testing.T) {

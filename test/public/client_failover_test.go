@@ -54,7 +54,7 @@ func TestReadEndsWithoutALeader(t *testing.T) {
 	}
 }
 
-func TestOnlySafeAppendsAreRepeatedOnAnotherNode(t *testing.T) {
+func TestAppendsAreRepeatedOnAnotherNode(t *testing.T) {
 	broken := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		panic(http.ErrAbortHandler)
 	}))
@@ -62,17 +62,16 @@ func TestOnlySafeAppendsAreRepeatedOnAnotherNode(t *testing.T) {
 	for name, want := range map[string]struct {
 		first    string
 		producer *client.Producer
-		err      error
 		requests int64
 	}{
 		"refused":               {first: "http://127.0.0.1:1", requests: 1},
-		"interrupted":           {first: broken.URL, err: client.ErrOutcomeUnknown},
+		"interrupted":           {first: broken.URL, requests: 1},
 		"interrupted, producer": {first: broken.URL, producer: &client.Producer{ID: "p"}, requests: 1},
 	} {
 		other, requests := fakeReplica(t, true)
 		c, _ := client.New(client.Config{URL: want.first, OtherURLs: []string{other}})
 		_, err := c.Append(t.Context(), "s", []byte("x"), client.AppendOptions{Producer: want.producer})
-		if !errors.Is(err, want.err) || requests.Load() != want.requests {
+		if err != nil || requests.Load() != want.requests {
 			t.Errorf("%s: got %v and %d requests", name, err, requests.Load())
 		}
 	}

@@ -78,6 +78,11 @@ func TestRequestsAreRepeatedOnlyIfThatIsSafe(t *testing.T) {
 			client.AppendOptions{ContentType: "text/plain", Producer: &client.Producer{ID: "p"}})
 		return err
 	}
+	appendIf := func(ctx context.Context, c *client.Client) error {
+		_, err := c.Append(ctx, "s", []byte("x"), client.AppendOptions{ContentType: "text/plain", IfMatch: client.Start})
+		return err
+	}
+	duplicate := attempt{status: 204, header: map[string]string{"Producer-Epoch": "0"}}
 	remove := func(ctx context.Context, c *client.Client) error { return c.Delete(ctx, "s") }
 	success, lost := attempt{status: 204}, attempt{err: io.ErrUnexpectedEOF}
 	refused := attempt{err: &net.OpError{Op: "dial", Err: errors.New("refused")}}
@@ -88,13 +93,16 @@ func TestRequestsAreRepeatedOnlyIfThatIsSafe(t *testing.T) {
 		requests int
 		err      error // nil, client.ErrOutcomeUnknown, or an *Error with the status
 	}{
-		"append, no connection": {appendPlain, refused, success, 2, nil},
-		"append, lost response": {appendPlain, lost, success, 1, client.ErrOutcomeUnknown},
-		"append, no leader":     {appendPlain, problem(503, "NO_LEADER"), success, 2, nil},
-		"append, unknown outcome": {appendPlain, problem(503, "OUTCOME_UNKNOWN"), success, 1,
-			client.ErrOutcomeUnknown},
-		"append, gateway timeout":   {appendPlain, problem(504, ""), success, 1, client.ErrOutcomeUnknown},
-		"append, too many requests": {appendPlain, problem(429, ""), success, 2, nil},
+		"append, no connection":              {appendPlain, refused, success, 2, nil},
+		"append, lost response":              {appendPlain, lost, success, 2, nil},
+		"append, lost response, then closed": {appendPlain, lost, problem(409, "STREAM_CLOSED"), 2, client.ErrOutcomeUnknown},
+		"append, no room for a producer":     {appendPlain, problem(413, "TOO_MANY_PRODUCERS"), success, 2, nil},
+		"append if, lost position":           {appendIf, lost, duplicate, 2, client.ErrOutcomeUnknown},
+		"append, duplicate":                  {appendPlain, lost, duplicate, 2, nil},
+		"append, no leader":                  {appendPlain, problem(503, "NO_LEADER"), success, 2, nil},
+		"append, unknown outcome":            {appendPlain, problem(503, "OUTCOME_UNKNOWN"), success, 2, nil},
+		"append, gateway timeout":            {appendPlain, problem(504, ""), success, 2, nil},
+		"append, too many requests":          {appendPlain, problem(429, ""), success, 2, nil},
 		"append, conflict": {appendPlain, problem(409, "STREAM_CLOSED"), success, 1,
 			&client.Error{Status: 409}},
 		"append, full disk":                 {appendPlain, problem(507, ""), success, 1, &client.Error{Status: 507}},

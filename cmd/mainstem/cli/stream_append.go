@@ -49,13 +49,13 @@ func (s *streamCommands) appendCommand() *cobra.Command {
 			"boundaries and sent as soon as it arrives. In a JSON stream, each line becomes a message, and the " +
 			"command stops at the first invalid line. Without --lines, JSON is sent as one append, unless it is an " +
 			"array that exceeds the server's size limit. Each array element becomes a message.\n\n" +
-			"Lines and bytes from a pipe or file are stored exactly once, even when the command retries. When reading " +
+			"The data is stored exactly once, even when the command retries through a failover. When reading " +
 			"from a pipe, it keeps retrying through an outage while the input stays open, and buffers up to 16 MiB. " +
 			"On a signal, it flushes what it has read and exits with code 1; --lines drops an incomplete last line. " +
 			"Text sent with --lease, which assumes a single writer, keeps that line, and progress bars (lines with " +
 			"carriage returns) are sent as they are drawn.\n\n" +
-			"An argument, or JSON without --lines, is retried only with --id or --producer. Without them, exit code 6 " +
-			"means that the append may or may not have been stored.\n\n" +
+			"If no node responds in time, the exit code is 6, and the last append may or may not have been stored. " +
+			"With --id, you can safely run the command again.\n\n" +
 			"--producer makes it safe to rerun the command with the same file: appends that are already stored are " +
 			"deduplicated, with a warning. Add --resume to avoid resending them. Do not use --producer for a live " +
 			"log. It buffers piped lines until a read ends at a line boundary or the batch is full, and a signal " +
@@ -125,9 +125,9 @@ func (a *streamAppend) run(ctx context.Context, name string, words []string) err
 	if err != nil {
 		return err
 	}
-	u := &upload{streamAppend: a, hasWords: len(words) > 0}
+	u := &upload{streamAppend: a}
 	in, size := a.in, int64(-1)
-	fromPipe := !u.hasWords && a.file == "" && isPipe(in)
+	fromPipe := len(words) == 0 && a.file == "" && isPipe(in)
 	if !fromPipe {
 		var opened io.ReadCloser
 		if opened, size, err = a.openInput(ctx, a.file, words); err != nil {
@@ -294,15 +294,14 @@ func interruptedError(appended int64) error {
 // upload is one run of `stream append`.
 type upload struct {
 	*streamAppend
-	hasWords bool  // The data is on the command line.
-	pipe     *pipe // nil for other input
-	client   *client.Client
-	writer   *client.Writer
-	state    transfer // begins with the progress of earlier runs
-	bar      progress
-	next     string // tail after the last append of this run; "" before the first one
-	earlier  earlierRuns
-	isPlain  bool // Appends have no producer.
+	pipe    *pipe // nil for other input
+	client  *client.Client
+	writer  *client.Writer
+	state   transfer // begins with the progress of earlier runs
+	bar     progress
+	next    string // tail after the last append of this run; "" before the first one
+	earlier earlierRuns
+	isPlain bool // Appends bypass the writer.
 }
 
 func (u *upload) batchesOf(in io.Reader) batches {
@@ -320,8 +319,6 @@ func (u *upload) batchesOf(in io.Reader) batches {
 
 // send appends the input, and returns the tail.
 func (u *upload) send(ctx context.Context, input batches) (next string, err error) {
-	// A stream remembers its producers. Scripts often append single values in a loop, so these get none.
-	u.isPlain = u.producer == "" && u.lease == 0 && (u.hasWords || isJSON(u.contentType) && !u.lines)
 	if err := u.openWriter(ctx); err != nil {
 		return "", err
 	}
@@ -477,12 +474,17 @@ func (u *upload) appendAs(ctx context.Context, producer *client.Producer, data [
 
 // request sends one append, and returns the tail.
 func (u *upload) request(ctx context.Context, data []byte, options client.AppendOptions) (next string, err error) {
+	// The writer of a pipe can outlast any outage, but for that it leaves a producer in the stream. After the end of the
+	// input, it would not wait for long anyway.
+	if u.producer == "" && u.lease == 0 && u.pipe != nil && u.pipe.hasEnded() {
+		u.isPlain = true
+	}
 	if !u.isPlain {
 		tail, err := u.writer.Append(data, options)
 		if u.producer != "" || rejectionOf(err).Reason != "TOO_MANY_PRODUCERS" {
 			return tail.Next, err
 		}
-		u.note("warning: %v; the command continues, but cannot repeat an append after a failure", err)
+		u.note("warning: %v; the command continues, but may be unable to repeat an append after a failure", err)
 		u.isPlain = true
 	}
 	return u.client.Append(ctx, u.state.Stream, data, options)

@@ -149,6 +149,13 @@ func (p *pipe) noteProgress() {
 	}
 }
 
+// hasEnded reports whether all input has arrived.
+func (p *pipe) hasEnded() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.end != nil
+}
+
 // outlasts reports whether to repeat a request after the retries of the client, and pauses before. An exit would end
 // the other program with SIGPIPE, so the command continues as long as neither this program nor a script waits for it.
 func (p *pipe) outlasts(ctx context.Context, err error) bool {
