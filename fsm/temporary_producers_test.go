@@ -12,6 +12,7 @@ import (
 
 	"mainstem/fsm"
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 const (
@@ -117,6 +118,7 @@ func TestARetryIsRecognizedAfterTheLevelHasRisen(t *testing.T) {
 
 // The clients of the first half write while the cluster holds its level.
 func TestShortLivedClientsLeaveNothingBehind(t *testing.T) {
+	tiers.Require(t, tiers.CI)
 	remains := func(clients int) (usage stream.Usage, keys uint64) {
 		sweepingEvery(t, time.Minute, func(t *testing.T, l *leader) {
 			sensor := create("tenant/sensor", "")

@@ -280,6 +280,7 @@ func TestPipesShareAFixedSetOfProducers(t *testing.T) {
 }
 
 func TestAnArgumentIsStoredOnceAfterALostResponse(t *testing.T) {
+	tiers.Require(t, tiers.CI)
 	_, base := dev(t, "--max-stream-producers=1")
 	must(t, base, "", "", "append", "s", "a", "--create", "--producer=p") // The stream has no room for another one.
 	var attempts atomic.Int64
