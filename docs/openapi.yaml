@@ -155,7 +155,7 @@ paths:
       parameters:
         - name: Producer-Id
           in: header
-          description: The name of the writer. Needs Producer-Epoch and Producer-Seq.
+          description: The name of the writer. Needs Producer-Epoch and Producer-Seq. A name that begins with temp~ is reserved for temporary producers.
           schema: {type: string}
         - name: Producer-Epoch
           in: header
