@@ -73,14 +73,14 @@ describe("a tab with a run that continues", { concurrency: 4, timeout }, () => {
     withSite(async (site) => {
       setTimes({ previewMsPerKiB: timeout })
       const result = { type: "tool-output-available", toolCallId: "c" } as const
-      site.add(() =>
-        streamOf<UIMessageChunk>(
+      site.add(async function* () {
+        yield* streamOf<UIMessageChunk>(
           { type: "tool-input-available", toolCallId: "c", toolName: "research", input: {} },
           ...range(0, 600).map((i) => ({ ...result, output: `${i}`.padEnd(20_000), preliminary: true })),
           { ...result, output: "done" },
           ...say("end"),
-        ),
-      )
+        )
+      })
       const network = recording(site.fetch)
       const asker = new Device(network.fetch, { id: site.id })
       try {
