@@ -93,7 +93,7 @@ func OpenStorage(cfg Config) (s *Storage, err error) {
 	}
 	if !cfg.inMemory() {
 		stores := recovery.Stores{Dir: dir, Database: s.Engine, Log: s.raftLog, Stable: s.Stores.Stable, Fatal: cfg.Fatal}
-		if err := stores.RedateExpiries(cfg.Now()); err != nil {
+		if err := stores.RedateFirstEntries(cfg.Now()); err != nil {
 			return s, fmt.Errorf("prepare the first start after a restore or a recovery: %w", err)
 		}
 	}

@@ -38,8 +38,8 @@ func LeastNumber(now Time) uint64 {
 //
 // Bound: one key.
 type Branch struct {
-	// Skip is added to the replicated counter. It differs for each recovery, so that the numbers differ
-	// from those of the lost entries even if the time of the log stands still.
+	// Skip is added to the replicated counter. A recovery sets it if the counter is ahead of the clock, so that the
+	// numbers still differ from those of the lost entries.
 	Skip uint64
 }
 

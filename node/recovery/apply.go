@@ -54,7 +54,8 @@ func (p Plan) Applicable(force bool) error {
 	case p.Base == "" || p.NewCluster == "":
 		return errors.New("the plan has no base; create one with mainstem recover plan --json")
 	case p.Unnecessary != "" && !force:
-		return fmt.Errorf("%s; nothing was changed. --force creates a new cluster nevertheless", p.Unnecessary)
+		return fmt.Errorf("%s; nothing was changed. --force creates a new cluster nevertheless, which has only the data of "+
+			"node %s and expires all writer leases", p.Unnecessary, p.Base)
 	}
 	return nil
 }
@@ -177,7 +178,7 @@ func (p Plan) checkNotRunning(ctx context.Context, self string, o Options) error
 		return nil
 	}
 	return fmt.Errorf("%s of the old cluster is still running; stop it permanently, or do not change the cluster. "+
-		"--force continues nevertheless, and two clusters may exist then", strings.Join(running, ", "))
+		"--force continues nevertheless, and two clusters may exist then, each without the appends of the other", strings.Join(running, ", "))
 }
 
 // ownAddress returns the address of a node in its newest configuration. The node corrects it at the

@@ -7,7 +7,7 @@
 //	Plan.Apply                   changes one directory; the same plan is used on each machine
 //	PlanResync  ──▶ ResyncPlan   moves the data of one node into quarantine
 //	Restore                      creates a data directory from a backup
-//	Stores.RedateExpiries        completes a restore or a plan at the first start
+//	Stores.RedateFirstEntries    completes a restore or a plan at the first start
 //
 // The package deletes no data: it moves old data into a subdirectory, the quarantine. Each change
 // is recorded in a journal (datadir.Journal) before the first step. After an interruption, the node

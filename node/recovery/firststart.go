@@ -13,22 +13,19 @@ import (
 	"mainstem/storage/raftlog"
 )
 
-// The TTL after a close counts from the time of the entry that expires the lease. A node can start long after the command
-// that has written this entry, so its first start writes the entry again.
+// A node can start long after the command that has written the first entries, so its first start writes them again. The TTL
+// after a close counts from the time of the entry that expires the lease, and the old cluster can have allocated further
+// numbers in the meantime.
 
-const (
-	// expiriesKey is the key in the stable store for the datadir.SoleVoter of the last change that has expired leases.
-	expiriesKey = "ExpiriesOfRecovery"
-	// entriesBeforeExpiries counts the configuration and the stream.Branch.
-	entriesBeforeExpiries = 2
-)
+// firstEntriesKey is the key in the stable store for the datadir.SoleVoter of the last step back in time.
+const firstEntriesKey = "ExpiriesOfRecovery"
 
-func noteExpiries(stable *raftlog.Stable, v datadir.SoleVoter) error {
+func noteFirstEntries(stable *raftlog.Stable, v datadir.SoleVoter) error {
 	note, err := json.Marshal(v)
 	if err != nil {
 		return err
 	}
-	return stable.Set([]byte(expiriesKey), note)
+	return stable.Set([]byte(firstEntriesKey), note)
 }
 
 // Stores are the open stores of a node whose Raft has not started.
@@ -40,13 +37,13 @@ type Stores struct {
 	Fatal    func(error) // see storage.Config
 }
 
-// RedateExpiries gives the time now to the entries that expire the leases after a step back in time. It does nothing after the
+// RedateFirstEntries gives the time now to the branch and the expiries after a step back in time. It does nothing after the
 // first election of the new cluster, which raises the term. Before it, no node has applied or received these entries.
 //
 // It finds the leases again, because an interrupted call can have deleted the entries.
-func (s Stores) RedateExpiries(now time.Time) error {
+func (s Stores) RedateFirstEntries(now time.Time) error {
 	var v datadir.SoleVoter
-	if note, err := s.Stable.Get([]byte(expiriesKey)); err != nil || json.Unmarshal(note, &v) != nil {
+	if note, err := s.Stable.Get([]byte(firstEntriesKey)); err != nil || json.Unmarshal(note, &v) != nil {
 		return nil //nolint:nilerr // Most nodes have no note. Raft reports a store that fails.
 	}
 	if term, err := s.Stable.GetUint64([]byte(currentTermKey)); err != nil || term != v.Term {
@@ -62,13 +59,12 @@ func (s Stores) RedateExpiries(now time.Time) error {
 	} else if err != nil {
 		return err
 	}
-	expiring, err := leasesAfter(s.Dir, s.Database, s.Log, v.Index-1, s.Fatal)
+	old, err := endingAfter(s.Dir, s.Database, s.Log, v.Index-1, s.Fatal)
 	if err != nil {
-		return fmt.Errorf("find the writer leases: %w", err)
+		return fmt.Errorf("read the state at the end of the log: %w", err)
 	}
-	first := v.Index + entriesBeforeExpiries
-	if err := s.Log.DeleteRange(first, last); err != nil {
+	if err := s.Log.DeleteRange(v.Index+1, last); err != nil {
 		return err
 	}
-	return s.Log.StoreLogs(expiring.entries(first, v.Term, now))
+	return s.Log.StoreLogs(old.datedEntries(v, now))
 }

@@ -26,59 +26,60 @@ import (
 // expiriesPerEntry limits the wills of one log entry to 1 MiB.
 const expiriesPerEntry = 256
 
-// leases are the writer leases at the end of the log of the old cluster.
-type leases struct {
-	expiries []stream.ExpireLease // without a term
+// ending is what the first entries of the new cluster depend on, as of the end of the old cluster's log.
+type ending struct {
+	expiries []stream.ExpireLease // of all writer leases, without a term
 	level    byte                 // of the rules that the old cluster has used
+	counter  uint64               // the replicated counter, which is at least the time of the log
 }
 
-// entries returns the log entries that expire the leases at a time. They begin at an index.
-func (l leases) entries(index, term uint64, now time.Time) (all []*raft.Log) {
-	for part := range slices.Chunk(l.expiries, expiriesPerEntry) {
+// expiryEntries returns the log entries that expire the leases at a time. They begin at an index.
+func (e ending) expiryEntries(index, term uint64, now time.Time) (all []*raft.Log) {
+	for part := range slices.Chunk(e.expiries, expiriesPerEntry) {
 		envelope := stream.NewEnvelope(nil)
 		for _, c := range part {
 			c.Term = term
 			envelope = stream.AppendToEnvelope(envelope, c)
 		}
-		stream.RaiseFeatureLevel(envelope, l.level)
+		stream.RaiseFeatureLevel(envelope, e.level)
 		_ = stream.SetTime(envelope, stream.TimeOf(now)) // It fails only for a damaged envelope.
 		all = append(all, &raft.Log{Index: index + uint64(len(all)), Term: term, Type: raft.LogCommand, Data: envelope})
 	}
 	return all
 }
 
-// findLeases is leasesAfter for a database that is not open.
-func findLeases(dir datadir.Dir, log *raftlog.Log, last uint64, o Options) (_ leases, err error) {
+// findEnding is endingAfter for a database that is not open.
+func findEnding(dir datadir.Dir, log *raftlog.Log, last uint64, o Options) (_ ending, err error) {
 	engine, err := storage.Open(storage.Config{Dir: dir.Database(), Fatal: o.Fatal})
 	if err != nil {
-		return leases{}, err
+		return ending{}, err
 	}
 	defer closeInto(&err, engine)
-	return leasesAfter(dir, engine, log, last, o.Fatal)
+	return endingAfter(dir, engine, log, last, o.Fatal)
 }
 
-// leasesAfter returns the leases after the entry last. If the database is behind this entry, leasesAfter applies the rest of
+// endingAfter returns the ending after the entry last. If the database is behind this entry, endingAfter applies the rest of
 // the log to a temporary copy. The node applies these entries itself, with its own settings.
-func leasesAfter(dir datadir.Dir, engine *storage.Engine, log *raftlog.Log, last uint64, fatal func(error)) (_ leases, err error) {
+func endingAfter(dir datadir.Dir, engine *storage.Engine, log *raftlog.Log, last uint64, fatal func(error)) (_ ending, err error) {
 	if engine.Globals().Applied >= last {
-		return readLeases(engine)
+		return readEnding(engine)
 	}
 	if err := os.RemoveAll(dir.Replay()); err != nil { // of an interrupted change
-		return leases{}, err
+		return ending{}, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir.Replay())) }()
 	copied, err := storage.Open(storage.Config{Dir: filepath.Join(dir.Replay(), "database"), Fatal: fatal})
 	if err != nil {
-		return leases{}, err
+		return ending{}, err
 	}
 	defer closeInto(&err, copied)
 	if err := copyLatest(copied, engine, dir); err != nil {
-		return leases{}, err
+		return ending{}, err
 	}
 	if err := replay(copied, log, last); err != nil {
-		return leases{}, err
+		return ending{}, err
 	}
-	return readLeases(copied)
+	return readEnding(copied)
 }
 
 // copyLatest fills a database with the state from which the node would start: its database, or a later snapshot. The copy
@@ -145,15 +146,16 @@ func tryEntry(machine *fsm.Machine, entry *raft.Log) (isApplied bool, err error)
 	return true, nil
 }
 
-func readLeases(engine *storage.Engine) (leases, error) {
+func readEnding(engine *storage.Engine) (ending, error) {
+	g := engine.Globals()
 	// A database records no level below StoredFeatureLevel.
-	l := leases{level: max(engine.Globals().Level, stream.StoredFeatureLevel-1)}
+	e := ending{level: max(g.Level, stream.StoredFeatureLevel-1), counter: max(g.LastAllocated, stream.LeastNumber(g.Now))}
 	err := engine.EachLease(func(name stream.Name) error {
 		s, err := engine.Stream(name)
 		if err == nil && s != nil {
-			l.expiries = append(l.expiries, stream.ExpireLease{Name: name, Version: s.LeaseVersion()})
+			e.expiries = append(e.expiries, stream.ExpireLease{Name: name, Version: s.LeaseVersion()})
 		}
 		return err
 	})
-	return l, err
+	return e, err
 }

@@ -58,7 +58,7 @@ func MakePlan(nodes []Facts, suffix string) Plan {
 	p.assessLoss(*base)
 	if newest != p.ClusterID {
 		p.Unnecessary = fmt.Sprintf("cluster %s has replaced the cluster of these nodes, and this plan would replace it in turn, "+
-			"without its data. If it was only a rehearsal or a mistake, stop it for good", newest)
+			"without its data. If it was only a rehearsal or a mistake, back it up and stop it for good", newest)
 	}
 	if base.isReadReplica() {
 		p.addFinding("%s is a read replica and becomes a voter; start it without --read-replica", base.NodeID)
@@ -182,7 +182,8 @@ func (p *Plan) assessLoss(base Facts) {
 		base.NodeID, base.MembersIndex, countVoters(len(p.Voters)), usableText)
 	if len(usable) >= quorum {
 		p.Unnecessary = fmt.Sprintf("the data of %d of %s is usable, which is a quorum: start these nodes, and the "+
-			"cluster works again", len(usable), countVoters(len(p.Voters)))
+			"cluster works again. Apply the plan only to undo a failover, or after the disks were set back to snapshots",
+			len(usable), countVoters(len(p.Voters)))
 	}
 	p.Certain = len(usable) > len(p.Voters)-quorum
 	p.addFinding("%s has the latest log: its last entry is %d of term %d. The new cluster keeps all entries",
@@ -204,7 +205,7 @@ func (p *Plan) assessLoss(base Facts) {
 		return
 	}
 	p.addFinding("POSSIBLY LOST: entries after %d that a quorum without usable data (%s) has acknowledged. It is "+
-		"unknown whether there are such entries",
+		"unknown whether there are such entries. If there are, consumers repeat the messages that they have handled since",
 		end.Index, strings.Join(p.Lost, ", "))
 }
 

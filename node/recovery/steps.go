@@ -3,7 +3,6 @@ package recovery
 import (
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -14,7 +13,6 @@ import (
 	"mainstem/storage"
 	"mainstem/storage/datadir"
 	"mainstem/storage/raftlog"
-	"mainstem/stream"
 )
 
 // change executes the steps of a journal that is on disk. Each step can be repeated after an
@@ -76,18 +74,18 @@ func makeSoleVoter(dir datadir.Dir, j datadir.Journal, o Options) (err error) {
 	if err := closeGap(dir, log, j, o); err != nil {
 		return err
 	}
-	var expiring leases
-	if j.StepsBack() {
-		if expiring, err = findLeases(dir, log, j.SoleVoter.Index-1, o); err != nil {
-			return fmt.Errorf("find the writer leases: %w", err)
-		}
+	old, err := findEnding(dir, log, j.SoleVoter.Index-1, o)
+	if err != nil {
+		return fmt.Errorf("read the state at the end of the log: %w", err)
 	}
-	if len(expiring.expiries) > 0 {
-		if err := noteExpiries(stable, *j.SoleVoter); err != nil {
+	if j.StepsBack() {
+		if err := noteFirstEntries(stable, *j.SoleVoter); err != nil {
 			return err
 		}
+	} else {
+		old.expiries = nil
 	}
-	if err := storeFirstEntries(log, firstEntries(j, expiring)); err != nil {
+	if err := storeFirstEntries(log, firstEntries(j, old)); err != nil {
 		return err
 	}
 	return o.stepDone("configuration")
@@ -154,20 +152,11 @@ func createSnapshot(dir datadir.Dir, snapshots *storage.Snapshots, j datadir.Jou
 	return sink.Close()
 }
 
-// branchSkipMin exceeds the numbers that lost entries have allocated while the counter did not follow
-// the time of the log.
-const branchSkipMin = 1 << 20
-
 // firstEntries returns the log entries with which the new cluster begins.
-func firstEntries(j datadir.Journal, expiring leases) []*raft.Log {
-	branch := stream.Branch{Skip: branchSkipMin + uint64(crc32.ChecksumIEEE([]byte(j.Identity.ClusterID))>>2)}
-	entries := []*raft.Log{
-		{Index: j.SoleVoter.Index, Term: j.SoleVoter.Term, Type: raft.LogConfiguration,
-			Data: raft.EncodeConfiguration(configuration(j))},
-		{Index: j.SoleVoter.Index + 1, Term: j.SoleVoter.Term, Type: raft.LogCommand,
-			Data: stream.AppendToEnvelope(stream.NewEnvelope(nil), branch)},
-	}
-	return append(entries, expiring.entries(j.SoleVoter.Index+entriesBeforeExpiries, j.SoleVoter.Term, time.Now())...)
+func firstEntries(j datadir.Journal, old ending) []*raft.Log {
+	v := *j.SoleVoter
+	first := &raft.Log{Index: v.Index, Term: v.Term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(configuration(j))}
+	return append([]*raft.Log{first}, old.datedEntries(v, time.Now())...)
 }
 
 // storeFirstEntries appends those of the first entries that an interrupted change has not stored.
