@@ -795,7 +795,7 @@ paths:
       parameters:
         - name: delivering
           in: query
-          description: Returns only `ids` and `hidden`, for the subscriptions that would deliver this stream. Needs `create` for it.
+          description: Returns only `ids`, `hidden`, `behind` and `updating`, for the subscriptions that would deliver this stream. Needs `create` for it.
           schema: {type: string}
         - {$ref: '#/components/parameters/after'}
         - {$ref: '#/components/parameters/Stream-Read-Consistency'}
@@ -2784,6 +2784,8 @@ components:
         subscriptions: {type: array, items: {$ref: '#/components/schemas/SubscriptionEntry'}}
         ids: {type: array, items: {type: string}, description: 'With `delivering`, if the client has the scope `subscribe` for the stream.'}
         hidden: {type: integer, description: 'With `delivering`, the number of subscriptions that `ids` omits.'}
+        behind: {type: array, items: {type: string}, description: 'With `delivering`, those of `ids` that have unhandled messages or a timer in the stream.'}
+        updating: {type: boolean, description: 'With `delivering`, some subscriptions may not have a cursor in the stream yet.'}
         next: {type: string, description: The parameter `after` of the next page. The last page has none.}
     SubscriptionEntry:
       type: object

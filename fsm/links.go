@@ -103,6 +103,9 @@ func (m *Machine) Link(number uint64, name stream.Name) (info subs.LinkInfo, ok 
 	return link.Info(name, state, m.subscriptions.feed(name)), true, nil
 }
 
+// IsUpdating reports whether a subs.Pass of a stream is running.
+func (m *Machine) IsUpdating(name stream.Name) bool { return m.subscriptions.feed(name).Pass != nil }
+
 // EachLinkOf calls visit with the subscriptions of a stream until visit returns false.
 func (m *Machine) EachLinkOf(name stream.Name, visit func(*subs.Subscription, subs.Link) bool) error {
 	return m.engine.LinksOf(name, 0, func(number uint64, encoded []byte) (bool, error) {

@@ -30,6 +30,8 @@ func (n *testNode) HasLinkIn(number uint64, prefix string) (bool, error) {
 	return n.database().HasLinkIn(number, prefix)
 }
 
+func (n *testNode) IsUpdating(name stream.Name) bool { return n.database().IsUpdating(name) }
+
 func (n *testNode) EachLinkOf(name stream.Name, visit func(*subs.Subscription, subs.Link) bool) error {
 	return n.database().EachLinkOf(name, visit)
 }

@@ -26,7 +26,23 @@ func main() {
 	if name := commandName(in); name != "" {
 		os.Exit(runNode(ctx, name, in))
 	}
+	cancelAtHangup(cancel)
 	os.Exit(run(ctx, in))
+}
+
+// cancelAtHangup treats the end of the terminal like Ctrl-C, so that a command can clean up. The shell and the kernel can
+// each send SIGHUP, so a repetition does not end the process. Nor does a write to an output that has ended with the terminal.
+func cancelAtHangup(cancel context.CancelFunc) {
+	if signal.Ignored(syscall.SIGHUP) { // by nohup
+		return
+	}
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	go func() {
+		<-hangups
+		signal.Ignore(syscall.SIGPIPE)
+		cancel()
+	}()
 }
 
 // commandName returns the name of the command if it starts a node, and otherwise "".

@@ -3,6 +3,8 @@ package main
 import (
 	"errors"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -119,4 +121,32 @@ func TestDevEndsWithItsTerminal(t *testing.T) {
 	if err = errors.Join(err, readErr); err != nil || code != 0 || len(left) > 0 {
 		t.Errorf("got the exit code %d, the files %v and %v", code, left, err)
 	}
+}
+
+func TestAHangupLetsAnImportRemoveItsUnfinishedCopy(t *testing.T) {
+	hangups := make(chan os.Signal, 1) // See TestDevEndsWithItsTerminal.
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
+	_, from := dev(t)
+	streamRequest(t, "PUT", from+"/s", "data")
+	_, to := dev(t)
+	importer := make(chan *os.Process, 1)
+	via := intercepted(t, to, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+		if r.Method != http.MethodPut {
+			server.ServeHTTP(w, r)
+			return
+		}
+		server.ServeHTTP(httptest.NewRecorder(), r)
+		p := <-importer
+		if err := errors.Join(p.Signal(syscall.SIGHUP), p.Signal(syscall.SIGHUP)); err != nil {
+			t.Error(err)
+		}
+		<-r.Context().Done()
+	})
+	p, wait := spawn(t, func(*exec.Cmd) {}, append(copyCommands(t, from)["import"], "--url", via)...)
+	importer <- p
+	if code := wait(); code <= 0 {
+		t.Errorf("got the exit code %d, want that of an interruption", code)
+	}
+	wantStreams(t, to, nil)
 }

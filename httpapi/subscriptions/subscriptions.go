@@ -36,6 +36,8 @@ type Database interface {
 	HasLinkIn(number uint64, prefix string) (bool, error)
 	// EachLinkOf visits the subscriptions of a stream until visit returns false.
 	EachLinkOf(name stream.Name, visit func(*subs.Subscription, subs.Link) bool) error
+	// IsUpdating reports whether a subs.Pass of a stream is running.
+	IsUpdating(name stream.Name) bool
 }
 
 // Webhooks signs and verifies for subscriptions. *deliver.Deliverer implements it.

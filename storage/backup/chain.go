@@ -112,7 +112,7 @@ func loadManifests(ctx context.Context, store Store, id string) (*Chain, error) 
 		id, listed = backups[len(backups)-1].ID, backups
 		for _, later := range slices.Backward(slices.Sorted(maps.Keys(invalid))) {
 			if later > id && isUnreadable(invalid[later]) { // An older backup would lose data.
-				return nil, fmt.Errorf("the newest backup: %w; --backup %s selects an older one", invalid[later], id)
+				return nil, fmt.Errorf("the newest backup: %w; --backup %s selects an older one, which lacks the later writes", invalid[later], id)
 			}
 		}
 	}

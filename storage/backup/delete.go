@@ -22,7 +22,7 @@ func CheckDelete(ctx context.Context, store Store, id string) (h Header, err err
 	_, found := invalid[id]
 	for _, m := range backups {
 		if m.Base != nil && m.Base.ID == id {
-			return h, fmt.Errorf("backup %s is based on %s; delete the newer backup first", m.ID, id)
+			return h, fmt.Errorf("backup %s is based on %s; delete the newer backup first if you no longer need its data", m.ID, id)
 		}
 		if m.ID == id {
 			h, found = m.Header, true

@@ -25,6 +25,7 @@ type backupFolder interface {
 
 func (b *backupCommands) deleteCommand() *cobra.Command {
 	var keepHold bool
+	var confirm confirmation
 	cmd := &cobra.Command{
 		Use:   "delete LOCATION ID",
 		Short: "Delete a backup",
@@ -33,6 +34,9 @@ func (b *backupCommands) deleteCommand() *cobra.Command {
 			"same location.",
 		Args: argCount(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := confirm.askOnTerminal(cmd, "would delete backup "+args[1]+irreversible); err != nil {
+				return err
+			}
 			if err := b.delete(cmd.Context(), args[0], args[1], keepHold); err != nil {
 				return err
 			}
@@ -40,6 +44,7 @@ func (b *backupCommands) deleteCommand() *cobra.Command {
 		},
 	}
 	b.addTargetFlags(cmd)
+	confirm.addFlag(cmd)
 	b.addDataDirFlag(cmd.Flags())
 	cmd.Flags().BoolVar(&keepHold, "keep-hold", false,
 		"do not contact the cluster; use this if it no longer exists, or if you keep a copy of the backup")

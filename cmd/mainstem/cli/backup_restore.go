@@ -47,6 +47,7 @@ type backupRestore struct {
 func (b *backupCommands) restoreCommand(environ []string) *cobra.Command {
 	r := &backupRestore{backupCommands: b, into: newStreamTarget(environ)}
 	r.into.defaultURL = ""
+	var confirm confirmation
 	cmd := &cobra.Command{
 		Use:   "restore LOCATION",
 		Short: "Restore a cluster or individual streams from a backup",
@@ -66,7 +67,15 @@ func (b *backupCommands) restoreCommand(environ []string) *cobra.Command {
 			"  mainstem backup restore /backups/main --streams 'chat/**' --prefix restored/ \\\n" +
 			"    --into " + defaultStreamURL,
 		Args: argCount(1, 1),
-		RunE: func(cmd *cobra.Command, args []string) error { return r.run(cmd.Context(), args[0]) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := r.check(); err != nil {
+				return err
+			}
+			if err := confirm.confirmCopy(cmd, r.onConflict, r.onReplay); err != nil {
+				return err
+			}
+			return r.run(cmd.Context(), args[0])
+		},
 	}
 	b.addChainFlags(cmd)
 	f := cmd.Flags()
@@ -82,13 +91,11 @@ func (b *backupCommands) restoreCommand(environ []string) *cobra.Command {
 	f.StringVar(&r.prefix, "prefix", "", "`PREFIX` for the names of the restored streams")
 	r.onConflict.addFlag(cmd)
 	r.onReplay.addFlag(cmd)
+	confirm.addFlag(cmd)
 	return cmd
 }
 
 func (r *backupRestore) run(ctx context.Context, location string) error {
-	if err := r.check(); err != nil {
-		return err
-	}
 	return r.withChain(ctx, location, func(c *backup.Chain) error {
 		if err := r.checkChoice(ctx, c); err != nil {
 			return err
@@ -197,6 +204,7 @@ func (r *backupRestore) restoreNode(ctx context.Context, c *backup.Chain) error 
 		"to start it: mainstem serve --data-dir %s --peer-addr %s%s\n"+
 		"if the old cluster had other nodes, you must add --join with their gossip addresses: without it, this node "+
 		"does not detect old nodes that are still running, and both clusters accept writes\n"+
+		"the cluster lacks all writes after the backup, and consumers repeat the messages that they have handled since\n"+
 		"add the usual settings of the node, because a backup has none: without them, it has no access control, "+
 		"no join token and no cluster.max_feature_level",
 		m.ID, r.dataDir, done.NodeID, done.ClusterID, done.What, shell.Quote(r.dataDir), shell.Quote(r.peerAddr), tierFlag)
@@ -222,7 +230,7 @@ func (r *backupRestore) restoreStreams(ctx context.Context, c *backup.Chain) err
 		}
 	}
 	copies := &copier{client: to, onConflict: r.onConflict, note: r.note, warnings: r.progress}
-	if copies.guard, err = r.onReplay.newGuard(ctx, r.into, to, r.note); err != nil {
+	if copies.guard, err = r.onReplay.newGuard(r.into, to, r.note); err != nil {
 		return err
 	}
 	matches := func(name stream.Name) bool {

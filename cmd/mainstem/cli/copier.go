@@ -2,16 +2,22 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
 	"mainstem/client"
 	"mainstem/cmd/mainstem/migrate"
 )
+
+// namedConflictsMax limits the streams that one error names.
+const namedConflictsMax = 10
 
 // original is a stream of an export file or a backup.
 type original struct {
@@ -43,13 +49,14 @@ type copier struct {
 
 	mu              sync.Mutex // guards the fields below
 	found           map[string]presence
+	conflicts       map[string]*migrate.ConflictError // found by the check
 	copied, skipped []string
 	messages        int
 }
 
 // check finds conflicts and replays before the first copy, so that a refused command changes nothing.
 func (c *copier) check(ctx context.Context, each originals) error {
-	c.found = map[string]presence{}
+	c.found, c.conflicts = map[string]presence{}, map[string]*migrate.ConflictError{}
 	var names []string
 	var needsComparison atomic.Bool
 	seen, checks := map[string]bool{}, newCopies()
@@ -57,7 +64,7 @@ func (c *copier) check(ctx context.Context, each originals) error {
 		switch {
 		case seen[s.Name] && s.expiredAt == "" && c.onConflict == conflictFail:
 			return &client.Error{Status: http.StatusConflict, Detail: s.Name + " occurs twice; --on-conflict skip " +
-				"keeps the first stream, and --on-conflict replace the last one"}
+				"copies only the first stream, and --on-conflict replace only the last one"}
 		case seen[s.Name] || s.expiredAt != "":
 			return nil
 		}
@@ -68,44 +75,71 @@ func (c *copier) check(ctx context.Context, each originals) error {
 				return err
 			}
 			c.setPresence(s.Name, found)
-			if found == present && c.onConflict == conflictFail {
+			if found == present && c.onConflict != conflictReplace {
 				needsComparison.Store(true)
 			}
-			_, err = c.guard.covering(ctx, s.Name) // The guard remembers the result.
-			return err
+			return c.guard.survey(ctx, s.Name)
 		})
 	}))
 	if err == nil && needsComparison.Load() {
-		if err = c.compare(ctx, each); err == nil {
-			err = c.guard.checkComplete(ctx, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return c.found[name] != complete }))
-		}
+		err = c.compare(ctx, each)
 	}
 	if err != nil {
 		return err
 	}
-	return c.guard.checkAll(ctx, slices.DeleteFunc(names, func(name string) bool {
-		return c.found[name] == complete || c.found[name] == present && c.onConflict == conflictSkip
-	}))
+	if len(c.conflicts) > 0 && c.onConflict == conflictFail {
+		return c.conflictsError()
+	}
+	isComplete := func(name string) bool { return c.found[name] == complete }
+	if err := c.guard.checkComplete(slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !isComplete(name) })); err != nil {
+		return err
+	}
+	return c.guard.checkAll(slices.DeleteFunc(names, func(name string) bool { return isComplete(name) || c.conflicts[name] != nil }))
 }
 
-// compare returns an error unless each existing stream is the beginning of its original.
+// compare finds the existing streams that are complete, and those that are not the beginning of their original.
 func (c *copier) compare(ctx context.Context, each originals) error {
-	comparisons := newCopies()
+	seen, comparisons := map[string]bool{}, newCopies()
 	return comparisons.wait(each(func(s original) error {
-		if s.expiredAt != "" {
+		if s.expiredAt != "" || seen[s.Name] {
 			return nil
 		}
+		seen[s.Name] = true
 		if found, err := c.presenceOf(ctx, s.Name); err != nil || found != present {
 			return err
 		}
 		return comparisons.startWithMessages(s, func(s original) error {
-			if isIncomplete, err := s.Compare(ctx, c.client); err != nil || isIncomplete {
-				return err
+			isIncomplete, err := s.Compare(ctx, c.client)
+			if conflict, ok := errors.AsType[*migrate.ConflictError](err); ok {
+				c.mu.Lock()
+				defer c.mu.Unlock()
+				c.conflicts[s.Name] = conflict
+				return nil
 			}
-			c.setPresence(s.Name, complete)
-			return nil
+			if err == nil && !isIncomplete {
+				c.setPresence(s.Name, complete)
+			}
+			return err
 		})
 	}))
+}
+
+// conflictsError names the streams that lack messages first, because --on-conflict skip would leave them so.
+func (c *copier) conflictsError() error {
+	var lacking, longer []string
+	for _, name := range slices.Sorted(maps.Keys(c.conflicts)) {
+		if conflict := c.conflicts[name]; conflict.HasAllData {
+			longer = append(longer, conflict.Describe())
+		} else {
+			lacking = append(lacking, conflict.Describe())
+		}
+	}
+	all := slices.Concat(lacking, longer)
+	if len(all) > namedConflictsMax {
+		all = append(all[:namedConflictsMax], fmt.Sprintf("%d streams conflict in all, and %d of them can lack messages", len(all), len(lacking)))
+	}
+	return &client.Error{Status: http.StatusConflict, Reason: "STREAM_EXISTS",
+		Detail: strings.Join(all, "; ") + "; nothing was changed; " + migrate.ConflictRemedies}
 }
 
 // run returns when all copies have ended. It begins no further one after a failure.
@@ -114,6 +148,10 @@ func (c *copier) run(ctx context.Context, each originals) error {
 	return running.wait(each(func(s original) error {
 		if s.expiredAt != "" {
 			c.skip(s.Name, "which expired at "+s.expiredAt)
+			return nil
+		}
+		if seen[s.Name] && c.onConflict == conflictSkip {
+			c.keep(&migrate.ConflictError{Name: s.Name, State: ", because the name occurs twice"})
 			return nil
 		}
 		if seen[s.Name] {
@@ -131,13 +169,16 @@ func (c *copier) run(ctx context.Context, each originals) error {
 		case found == complete:
 			c.skip(s.Name, "which is already complete")
 			return nil
-		case c.onConflict == conflictFail:
+		case c.conflicts[s.Name] != nil: // Only the check changes the map.
+			c.keep(c.conflicts[s.Name])
+			return nil
+		case c.onConflict != conflictReplace:
 			return running.startWithMessages(s, func(s original) error { return c.appendRest(ctx, s) })
 		}
 		if err := running.failure(); err != nil {
 			return err
 		}
-		return c.copyOver(ctx, s) // One at a time, so that a kill interrupts at most one replacement.
+		return c.replace(ctx, s) // One at a time, so that a kill interrupts at most one replacement.
 	}))
 }
 
@@ -174,18 +215,19 @@ func (c *copier) create(ctx context.Context, s original) error {
 	})
 }
 
+// appendRest completes an existing stream. It can be a copy that a killed command has left, so conflictSkip completes it too.
 func (c *copier) appendRest(ctx context.Context, s original) error {
-	return c.copy(ctx, s, func(s migrate.Stream) (string, bool, error) {
+	err := c.copy(ctx, s, func(s migrate.Stream) (string, bool, error) {
 		return s.Complete(ctx, c.client, sync.OnceValue(func() error { return c.guard.BeforeCopy(ctx, s.Name) }))
 	})
-}
-
-// copyOver skips or replaces an existing stream.
-func (c *copier) copyOver(ctx context.Context, s original) error {
-	if c.onConflict == conflictSkip {
-		c.skip(s.Name, "which already exists")
+	if conflict, ok := errors.AsType[*migrate.ConflictError](err); ok && c.onConflict == conflictSkip && c.conflicts == nil {
+		c.keep(conflict) // A pipe has no check. After a check, a new conflict means that a client has interfered.
 		return nil
 	}
+	return err
+}
+
+func (c *copier) replace(ctx context.Context, s original) error {
 	if err := c.guard.BeforeCopy(ctx, s.Name); err != nil {
 		return err
 	}
@@ -220,4 +262,17 @@ func (c *copier) skip(name, reason string) {
 	defer c.mu.Unlock()
 	c.skipped = append(c.skipped, name)
 	c.note("skipped %s, %s", displayName(name), reason)
+}
+
+// keep skips a stream with other data. If it can lack messages, the warning ignores --quiet.
+func (c *copier) keep(conflict *migrate.ConflictError) {
+	reason := "which already exists" + conflict.State
+	if conflict.HasAllData {
+		c.skip(conflict.Name, reason)
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.skipped = append(c.skipped, conflict.Name)
+	fmt.Fprintf(textWriter{c.warnings}, "warning: skipped %s, %s; it can lack messages of the original\n", displayName(conflict.Name), reason)
 }

@@ -53,7 +53,12 @@ func (c *copies) startWithMessages(s original, work func(original) error) error 
 	s.Messages = p.receive
 	err := c.start(func() error {
 		defer close(p.unused)
-		return work(s)
+		if err := work(s); err != nil {
+			return err
+		}
+		for range p.parts { //nolint:revive // The reader must get past the messages that the work has not needed.
+		}
+		return nil
 	})
 	if err != nil {
 		return err

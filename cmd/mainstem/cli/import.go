@@ -25,6 +25,7 @@ type importer struct {
 func newImportCommand(in Invocation) *cobra.Command {
 	i := &importer{streamCommands: newStreamCommands(in)}
 	remote := &serverImport{streamCommands: i.streamCommands}
+	var confirm confirmation
 	cmd := &cobra.Command{
 		Use:   "import [NAME...]",
 		Short: "Copy streams from an export file or another server",
@@ -42,6 +43,9 @@ func newImportCommand(in Invocation) *cobra.Command {
 			"  mainstem import --from https://old.example/v1/stream --names names.txt --follow",
 		Args: remote.checkArgs,
 		RunE: func(cmd *cobra.Command, names []string) error {
+			if err := confirm.confirmCopy(cmd, i.onConflict, i.onReplay); err != nil {
+				return err
+			}
 			if remote.from == "" {
 				return i.run(cmd.Context())
 			}
@@ -53,6 +57,7 @@ func newImportCommand(in Invocation) *cobra.Command {
 	cmd.Flags().StringVarP(&i.input, "input", "i", "", "`FILE` to read (default: the standard input)")
 	i.onConflict.addFlag(cmd)
 	i.onReplay.addFlag(cmd)
+	confirm.addFlag(cmd)
 	remote.addSourceFlags(cmd)
 	return cmd
 }
@@ -92,7 +97,7 @@ func (i *importer) run(ctx context.Context) (err error) {
 			return fmt.Errorf("%w; nothing was imported", err)
 		}
 	}
-	if c.guard, err = i.onReplay.newGuard(ctx, i.target, c.client, i.note); err != nil {
+	if c.guard, err = i.onReplay.newGuard(i.target, c.client, i.note); err != nil {
 		return err
 	}
 	streams := originalsOf(export, i.newLosses())

@@ -116,7 +116,7 @@ func (s *serverImport) run(ctx context.Context, names []string, onConflict confl
 	}
 	// The guard and the migration print from different goroutines.
 	s.progress = &lockedWriter{w: s.progress}
-	guard, err := onReplay.newGuard(ctx, s.target, cfg.Target, s.note)
+	guard, err := onReplay.newGuard(s.target, cfg.Target, s.note)
 	if err != nil {
 		return err
 	}

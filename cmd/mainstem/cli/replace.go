@@ -69,7 +69,7 @@ func replaceStream(ctx context.Context, c *client.Client, s migrate.Stream, guar
 func checkReplaceable(ctx context.Context, c *client.Client, name string) (client.Info, error) {
 	blocked := func(cause string) error {
 		return &client.Error{Status: http.StatusConflict, Reason: "STREAM_EXISTS",
-			Detail: cause + "; delete the forks first, or use --on-conflict skip or another name"}
+			Detail: cause + "; use --on-conflict skip or another name, or delete the forks, which loses their messages"}
 	}
 	info, err := c.Head(ctx, name)
 	switch {

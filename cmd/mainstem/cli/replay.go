@@ -12,18 +12,20 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"mainstem/client"
+	"mainstem/internal/backoff"
 	"mainstem/internal/shell"
+	"mainstem/internal/tasks"
 	"mainstem/stream"
-	"mainstem/stream/subs"
 )
 
 const replayHelp = "A subscription delivers a copy as new messages with new keys, so its workers would repeat their effects. " +
-	"The command therefore refuses such a stream. Stop the workers and webhook receivers and use --on-replay skip, or " +
-	"accept the replay with --on-replay deliver.\n\n"
+	"The command therefore refuses such a stream. Stop the workers and webhook receivers and use --on-replay skip, " +
+	"which also drops the copied messages that they have never handled, or accept the replay with --on-replay deliver.\n\n"
 
 // replayPolicy is the value of --on-replay: it decides what import and restore do if a subscription covers a copy.
 type replayPolicy string
@@ -37,6 +39,11 @@ const (
 // hiddenSubscriptions stands for the subscriptions whose IDs the token may not learn. No ID is empty.
 const hiddenSubscriptions = ""
 
+// guardPatience is how long the guard waits for a busy server, or for a cursor.
+const guardPatience = time.Minute
+
+var guardBackoff = backoff.Policy{Min: 10 * time.Millisecond, Max: time.Second}
+
 func (p *replayPolicy) addFlag(cmd *cobra.Command) {
 	cmd.Flags().StringVar((*string)(p), "on-replay", string(replayFail), "`ACTION` if a subscription would deliver a copy: "+
 		"fail does not copy the stream, skip moves the cursor past the copy (stop the workers first), deliver accepts it")
@@ -44,12 +51,10 @@ func (p *replayPolicy) addFlag(cmd *cobra.Command) {
 
 // replayGuard applies a replayPolicy, and implements migrate.Guard. It is safe for concurrent use.
 type replayGuard struct {
-	policy        replayPolicy
-	streams       *client.Client
-	api           *subscriptionCommands
-	subscriptions []coverage
-	asksServer    bool     // The token cannot list subscriptions, so each name needs a request.
-	answers       sync.Map // the results of these requests, by stream.Name
+	policy   replayPolicy
+	streams  *client.Client
+	api      *subscriptionCommands
+	surveyed sync.Map // the coverage of each stream that had a subscription in survey
 
 	mu    sync.Mutex // guards nodes, named and the calls of note
 	nodes nodeClient // only selects a node
@@ -57,15 +62,15 @@ type replayGuard struct {
 	note  func(string, ...any)
 }
 
-// coverage is the set of streams that a subscription delivers.
+// coverage is the server's list of the subscriptions that would deliver a stream.
 type coverage struct {
-	id       string
-	patterns subs.Matcher
-	explicit map[stream.Name]bool
+	IDs, Behind []string
+	Hidden      int
+	Updating    bool // Some cursors may not exist yet.
 }
 
-// newGuard reads the subscriptions of the server that c uses.
-func (p replayPolicy) newGuard(ctx context.Context, t *target, c *client.Client, note func(string, ...any)) (*replayGuard, error) {
+// newGuard returns a guard for the server that c uses.
+func (p replayPolicy) newGuard(t *target, c *client.Client, note func(string, ...any)) (*replayGuard, error) {
 	if p != replayFail && p != replaySkip && p != replayDeliver {
 		return nil, fmt.Errorf("--on-replay %s: use fail, skip or deliver", p)
 	}
@@ -75,24 +80,17 @@ func (p replayPolicy) newGuard(ctx context.Context, t *target, c *client.Client,
 	}
 	g := &replayGuard{policy: p, streams: c, api: api, named: map[string]bool{}, note: note}
 	g.nodes.adminClient = &adminClient{urls: slices.Clone(api.urls)}
-	if p == replayDeliver {
-		return g, nil
-	}
-	switch err = g.load(ctx); refusalStatus(err) {
-	case http.StatusForbidden:
-		g.asksServer = true
-	case http.StatusNotFound, http.StatusBadRequest, http.StatusMethodNotAllowed, http.StatusNotImplemented: // The server has none.
-	default:
-		return g, unknownReplay(err)
-	}
 	return g, nil
 }
 
+// unknownReplay explains a failed question. An error that concerns all streams gets the type that ends a migration.
 func unknownReplay(err error) error {
-	if err == nil || refusalStatus(err) == http.StatusUnauthorized {
-		return err
+	switch status := refusalStatus(err); status {
+	case http.StatusUnauthorized, http.StatusBadGateway, http.StatusServiceUnavailable:
+		return &client.Error{Status: status, Detail: err.Error()}
 	}
-	return fmt.Errorf("check whether subscriptions would deliver the copies again: %w; --on-replay deliver omits this check", err)
+	return fmt.Errorf("check whether subscriptions would deliver the copies again: %w; "+
+		"--on-replay deliver omits this check, so workers can repeat messages", err)
 }
 
 // subscriptionsAt returns a client for the subscriptions of a target for streams.
@@ -118,14 +116,26 @@ func subscriptionsAt(t *target) (*subscriptionCommands, error) {
 	return api, nil
 }
 
+// survey asks for the subscriptions of a stream, for checkAll and checkComplete.
+func (g *replayGuard) survey(ctx context.Context, name string) error {
+	found, err := g.ask(ctx, name)
+	if len(found.IDs) > 0 {
+		g.surveyed.Store(name, found)
+	}
+	return err
+}
+
+func (g *replayGuard) surveyOf(name string) coverage {
+	stored, _ := g.surveyed.Load(name)
+	found, _ := stored.(coverage)
+	return found
+}
+
 // checkAll applies the policy to all names before the first copy, so that one error names every affected subscription.
-func (g *replayGuard) checkAll(ctx context.Context, names []string) error {
+func (g *replayGuard) checkAll(names []string) error {
 	first, count, affected := "", 0, map[string]bool{}
 	for _, name := range names {
-		ids, err := g.covering(ctx, name)
-		if err != nil {
-			return err
-		}
+		ids := g.surveyOf(name).IDs
 		if !g.refuses(ids) {
 			continue
 		}
@@ -152,61 +162,54 @@ func replayError(streams string, ids []string) error {
 		ids = slices.Concat(ids[:i], ids[i+1:], []string{"some that need a token with the scope subscribe"})
 	}
 	return &client.Error{Status: http.StatusConflict, Detail: fmt.Sprintf("these subscriptions would deliver %s again: %s; "+
-		"stop their workers and use --on-replay skip, or accept this with --on-replay deliver", streams, strings.Join(ids, ", "))}
+		"stop their workers and use --on-replay skip, which also drops the copied messages that they have never handled, "+
+		"or let them repeat all messages with --on-replay deliver", streams, strings.Join(ids, ", "))}
 }
 
 // checkComplete refuses to guess about cursors that are behind in streams that already have all data. Such a stream can be a
 // copy whose command was killed before it moved them, or an original with messages that still need to be handled.
-func (g *replayGuard) checkComplete(ctx context.Context, names []string) error {
+func (g *replayGuard) checkComplete(names []string) error {
 	if g.policy != replaySkip {
 		return nil
 	}
-	covered := map[string]map[string]bool{} // the streams of each subscription
-	for _, name := range names {
-		ids, err := g.covering(ctx, name)
-		if err != nil {
-			return err
-		}
-		if g.refuses(ids) {
-			return replayError(name, ids)
-		}
-		for _, id := range ids {
-			if covered[id] == nil {
-				covered[id] = map[string]bool{}
-			}
-			covered[id][name] = true
-		}
-	}
 	var commands []string
-	for _, id := range slices.Sorted(maps.Keys(covered)) {
-		var d subscriptionDetails
-		body, err := g.request(ctx, http.MethodGet, g.api.path(id)+"?view=lag", nil)
-		if err == nil {
-			err = json.Unmarshal(body, &d)
+	behind := 0
+	for _, name := range names {
+		found := g.surveyOf(name)
+		if g.refuses(found.IDs) {
+			return replayError(name, found.IDs)
 		}
-		if err != nil {
-			return unknownReplay(err)
+		if len(found.Behind) == 0 {
+			continue
 		}
-		for _, link := range d.Streams {
-			if covered[id][link.Path] && (link.Pending || link.RetryAt != 0) {
-				commands = append(commands, shell.Command("mainstem subscription skip --offset now", id, link.Path))
-			}
+		if behind++; behind <= concurrentCopies { // A killed command leaves no more.
+			commands = append(commands, skipCommands(found.Behind, name, "now"))
 		}
 	}
-	if len(commands) == 0 {
+	if behind == 0 {
 		return nil
 	}
-	return &client.Error{Status: http.StatusConflict, Detail: "some streams already have all data, but also unhandled messages; " +
-		"if they are originals, let the workers finish them, and if they are copies of a killed command, run `" +
-		strings.Join(commands[:min(len(commands), concurrentCopies)], "; ") + "` on this server; then repeat this command"}
+	return &client.Error{Status: http.StatusConflict, Detail: "the target already has all data of " + withUnit(behind, "stream") +
+		" with unhandled messages; if they are originals, let the workers finish them, and if they are copies of a killed " +
+		"command, drop these messages: run `" + strings.Join(commands, "; ") + "` on this server; then repeat this command"}
 }
 
-// BeforeCopy names each subscription of a stream once, or refuses the stream.
+func skipCommands(ids []string, name, offset string) string {
+	commands := make([]string, len(ids))
+	for i, id := range ids {
+		commands[i] = shell.Command("mainstem subscription skip --offset "+offset, id, name)
+	}
+	return strings.Join(commands, "; ")
+}
+
+// BeforeCopy names each subscription of a stream once, or refuses the stream. It asks the server again, because a long
+// command can outlast the start of a consumer.
 func (g *replayGuard) BeforeCopy(ctx context.Context, name string) error {
-	ids, err := g.covering(ctx, name)
+	found, err := g.ask(ctx, name)
 	if err != nil {
 		return err
 	}
+	ids := found.IDs
 	if g.refuses(ids) {
 		return replayError(name, ids)
 	}
@@ -227,31 +230,53 @@ func (g *replayGuard) AfterCopy(ctx context.Context, name, tail string) error {
 		return nil
 	}
 	ctx = context.WithoutCancel(ctx) // The copy remains after Ctrl-C. Each request has its own timeout.
-	ids, err := g.covering(ctx, name)
-	if err != nil || len(ids) == 0 {
-		return err
+	found, err := g.ask(ctx, name)
+	if err != nil {
+		return fmt.Errorf("%s is copied, but not skipped; keep the workers stopped, and repeat the command: %w", name, err)
+	}
+	if len(found.IDs) == 0 {
+		return nil
+	}
+	if slices.Contains(found.IDs, hiddenSubscriptions) {
+		return replayError(name, found.IDs)
 	}
 	info, err := g.streams.Head(ctx, name)
 	if err == nil && info.Closed && info.Next == tail {
 		tail = "now" // Only this skips the close too.
 	}
-	body, _ := json.Marshal(map[string]string{"stream": name, "offset": tail}) // Strings cannot fail.
-	for _, id := range ids {
-		if err == nil {
-			_, err = g.request(ctx, http.MethodPost, g.api.path(id)+"/skip", body)
-		}
+	left := found.IDs
+	for err == nil && len(left) > 0 {
+		found.Updating, err = g.skip(ctx, left[0], name, tail, found.Updating)
 		if refusalStatus(err) == http.StatusConflict && isEmptyCopy(info) { // A pattern links a stream at its first data.
 			err = nil
 		}
+		if err == nil {
+			left = left[1:]
+		}
 	}
 	if err != nil {
-		commands := make([]string, len(ids))
-		for i, id := range ids {
-			commands[i] = shell.Command("mainstem subscription skip --offset "+tail, id, name)
-		}
-		return fmt.Errorf("%s is copied, but not skipped: %w; run `%s` on this server", name, err, strings.Join(commands, "; "))
+		return fmt.Errorf("%s is copied, but not skipped: %w; to drop the copied messages, run `%s` on this server",
+			name, err, skipCommands(left, name, tail))
 	}
 	return nil
+}
+
+// skip moves one cursor. The server creates the cursors of a stream with many subscriptions in the background, so skip waits
+// for a missing one while isUpdating is true. It returns the newest value of isUpdating.
+func (g *replayGuard) skip(ctx context.Context, id, name, tail string, isUpdating bool) (bool, error) {
+	body, _ := json.Marshal(map[string]string{"stream": name, "offset": tail}) // Strings cannot fail.
+	for attempt, start := 1, time.Now(); ; attempt++ {
+		_, err := g.request(ctx, http.MethodPost, g.api.path(id)+"/skip", body)
+		if refusalStatus(err) != http.StatusConflict || !isUpdating || time.Since(start) > guardPatience {
+			return isUpdating, err
+		}
+		time.Sleep(guardBackoff.After(attempt))
+		found, askErr := g.ask(ctx, name)
+		if askErr != nil {
+			return false, err
+		}
+		isUpdating = found.Updating
+	}
 }
 
 // flag returns the flag that gives a suggested import the same policy, or "".
@@ -267,93 +292,60 @@ func isEmptyCopy(info client.Info) bool {
 	return err == nil && tail.Pos == 0
 }
 
-// covering returns the IDs of the subscriptions that would deliver a stream.
-func (g *replayGuard) covering(ctx context.Context, text string) (ids []string, err error) {
+// ask returns the subscriptions that would deliver a stream. It returns none if the policy is replayDeliver.
+func (g *replayGuard) ask(ctx context.Context, text string) (all coverage, err error) {
 	name, invalid := stream.ParseName(text)
-	if invalid != nil {
-		return nil, nil //nolint:nilerr // The creation of the copy reports it.
+	if invalid != nil || g.policy == replayDeliver {
+		return all, nil //nolint:nilerr // The creation of the copy reports an invalid name.
 	}
-	if g.asksServer {
-		return g.ask(ctx, name)
-	}
-	for _, s := range g.subscriptions {
-		if s.explicit[name] || s.patterns.Match(name) {
-			ids = append(ids, s.id)
-		}
-	}
-	return ids, nil
-}
-
-func (g *replayGuard) ask(ctx context.Context, name stream.Name) ([]string, error) {
-	if ids, ok := g.answers.Load(name); ok {
-		return ids.([]string), nil
-	}
-	var found struct {
-		IDs    []string
-		Hidden int
-	}
-	body, err := g.request(ctx, http.MethodGet, g.api.basePath+"/__ds/subscriptions?delivering="+url.QueryEscape(string(name)), nil)
-	if err == nil {
-		err = json.Unmarshal(body, &found)
-	}
-	if found.Hidden > 0 {
-		found.IDs = append(found.IDs, hiddenSubscriptions)
-	}
-	if err == nil {
-		g.answers.Store(name, found.IDs)
-	}
-	return found.IDs, unknownReplay(err)
-}
-
-// request is nodeClient.request for concurrent use.
-func (g *replayGuard) request(ctx context.Context, method, path string, body []byte) ([]byte, error) {
-	g.mu.Lock()
-	node, err := g.nodes.selectNode(ctx)
-	g.mu.Unlock()
-	if err != nil {
-		return nil, err
-	}
-	return g.api.fetch(ctx, nodeTimeout, method, node, path, body)
-}
-
-func (g *replayGuard) load(ctx context.Context) error {
-	listed, err := g.api.allPages(ctx)
-	if err != nil {
-		return err
-	}
-	for _, entry := range listed {
-		var d subscriptionDetails
-		if err := json.Unmarshal(entry, &d); err != nil {
-			return err
-		}
-		body, err := g.api.request(ctx, http.MethodGet, g.api.path(d.ID), nil) // The list omits the explicit streams.
-		if refusalStatus(err) == http.StatusNotFound {
-			continue
+	query := url.Values{"delivering": {string(name)}}
+	for {
+		var page coverage
+		body, err := g.request(ctx, http.MethodGet, g.api.basePath+"/__ds/subscriptions?"+query.Encode(), nil)
+		switch refusalStatus(err) {
+		case http.StatusNotFound, http.StatusBadRequest, http.StatusMethodNotAllowed, http.StatusNotImplemented:
+			return all, nil // The server has no subscriptions.
 		}
 		if err == nil {
-			err = json.Unmarshal(body, &d)
+			err = json.Unmarshal(body, &page)
 		}
 		if err != nil {
-			return err
+			return coverage{}, unknownReplay(err)
 		}
-		g.subscriptions = append(g.subscriptions, coverageOf(d))
+		all.IDs, all.Behind = append(all.IDs, page.IDs...), append(all.Behind, page.Behind...)
+		all.Updating = all.Updating || page.Updating
+		switch {
+		case page.Hidden == 0:
+			return all, nil
+		case len(page.IDs) == 0 || page.IDs[0] <= query.Get("after"): // No page has the others.
+			all.IDs = append(all.IDs, hiddenSubscriptions)
+			return all, nil
+		}
+		query.Set("after", page.IDs[len(page.IDs)-1])
 	}
-	return nil
 }
 
-func coverageOf(d subscriptionDetails) coverage {
-	patterns := subs.Patterns{Include: d.Patterns, Exclude: d.Exclude}
-	if len(d.Patterns) == 0 && d.Pattern != nil {
-		patterns.Include = []string{*d.Pattern}
-	}
-	c := coverage{id: d.ID, patterns: patterns.Matcher(), explicit: map[stream.Name]bool{}}
-	for _, link := range d.Streams {
-		if link.LinkType == "explicit" {
-			c.explicit[stream.Name(link.Path)] = true
+// request is nodeClient.request for concurrent use. Like the requests that copy, it outlasts a rate limit, an election and
+// the restart of a node. All requests of the guard are safe to repeat.
+func (g *replayGuard) request(ctx context.Context, method, path string, body []byte) ([]byte, error) {
+	for attempt, start := 1, time.Now(); ; attempt++ {
+		g.mu.Lock()
+		node, err := g.nodes.selectNode(ctx)
+		g.mu.Unlock()
+		var response []byte
+		if err == nil {
+			response, err = g.api.fetch(ctx, nodeTimeout, method, node, path, body)
+		}
+		if err == nil || !slices.Contains(temporaryStatuses, refusalStatus(err)) || time.Since(start) > guardPatience ||
+			tasks.Sleep(ctx, guardBackoff.After(attempt)) != nil {
+			return response, err
 		}
 	}
-	return c
 }
+
+// temporaryStatuses includes 0, which stands for an error without a response.
+var temporaryStatuses = []int{0, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable,
+	http.StatusGatewayTimeout}
 
 // refusalStatus returns the status of a *statusError, and 0 for other errors.
 func refusalStatus(err error) int {

@@ -7,8 +7,8 @@ import (
 	"mainstem/client"
 )
 
-// Compare reports whether the existing stream with the name of s lacks some of its data or its close. It returns an error if
-// that stream is not a beginning of s. It changes nothing.
+// Compare reports whether the existing stream with the name of s lacks some of its data or its close. It returns a
+// *ConflictError if that stream is not a beginning of s. It changes nothing.
 func (s Stream) Compare(ctx context.Context, target *client.Client) (isIncomplete bool, err error) {
 	_, isIncomplete, err = s.complete(ctx, target, nil)
 	return isIncomplete, err
@@ -54,7 +54,7 @@ func (s Stream) complete(ctx context.Context, target *client.Client, permit func
 	case err != nil:
 		return "", false, err
 	case len(c.unmatched) > 0 || c.existing.Closed && !end.Closed:
-		return "", false, existsError(s.Name, ", and has later changes")
+		return "", false, &ConflictError{Name: s.Name, State: ", and has later changes", HasAllData: true}
 	case end.isHiddenBy(c.existing):
 		return "", false, existsError(s.Name, " as a complete stream, although the writer of the original has failed")
 	case c.existing.Closed:

@@ -19,12 +19,13 @@ const attemptsMax = 5
 
 var (
 	errDiffers = &client.Error{Status: http.StatusConflict, Reason: "STREAM_EXISTS",
-		Detail: "the target has a different stream with this name; use --on-conflict skip or replace"}
+		Detail: "the target has a different stream with this name; --on-conflict skip keeps it, without the messages of the " +
+			"source, and --on-conflict replace deletes it with its messages"}
 	errInUse = &client.Error{Status: http.StatusConflict, Reason: "STREAM_EXISTS",
-		Detail: "the copy has changes that the source lacks, so clients may already use it; " +
-			"keep it with --on-conflict skip, or delete it on the target and repeat the command"}
-	errTrimmed = errors.New("the copy cannot be compared with the source, because old data was trimmed; " +
-		"delete the stream on the target and import it again with --resume")
+		Detail: "the copy has changes that the source lacks, so clients may already use it; keep it with --on-conflict skip, " +
+			"which copies no further messages to it, or lose these changes: delete it on the target and repeat the command"}
+	errTrimmed = errors.New("the copy cannot be compared with the source, because old data was trimmed; delete the stream " +
+		"on the target, which loses the messages that the source no longer has, and import it again with --resume")
 	errMissing = errors.New("the stream does not exist on the source, or has expired")
 	errMoved   = errors.New("another client appends to the copy; stop that client")
 	errStuck   = errors.New("the offsets of the source do not increase, which the protocol forbids")

@@ -36,11 +36,27 @@ type Stream struct {
 	Losses   *Losses
 }
 
-// existsError returns the error for a stream of the target that a copy cannot continue.
-func existsError(name, state string) error {
-	detail := name + " already exists" + state + "; --on-conflict skip keeps it, and --on-conflict replace replaces it"
-	return &client.Error{Status: http.StatusConflict, Reason: "STREAM_EXISTS", Detail: detail}
+// ConflictRemedies is the end of each error about existing streams that a file or a backup cannot continue.
+const ConflictRemedies = "--on-conflict skip keeps such a stream, without the messages that it lacks, and copies the others; " +
+	"--on-conflict replace deletes every existing stream of the copy, and loses the messages that only the target has"
+
+// ConflictError describes a stream of the target that a copy cannot continue.
+type ConflictError struct {
+	Name, State string
+	HasAllData  bool // The stream begins with all messages of the original.
 }
+
+func (e *ConflictError) Error() string { return e.Unwrap().Error() }
+
+// Unwrap returns the refusal that decides the exit code.
+func (e *ConflictError) Unwrap() error {
+	return &client.Error{Status: http.StatusConflict, Reason: "STREAM_EXISTS", Detail: e.Describe() + "; " + ConflictRemedies}
+}
+
+// Describe returns the error without its remedies.
+func (e *ConflictError) Describe() string { return e.Name + " already exists" + e.State }
+
+func existsError(name, state string) error { return &ConflictError{Name: name, State: state} }
 
 // CheckDeleted returns an error if a deleted stream, which responds with 410, blocks its name. An erased one
 // does not. The request is a fork of the stream itself, so it cannot create a stream.

@@ -271,7 +271,8 @@ func (m *migration) syncStream(ctx context.Context, name string, e *entry, liste
 	case errors.Is(err, errMissing):
 		m.record(name, e, missing, errMissing)
 	case m.Skip && (errors.Is(err, errDiffers) || errors.Is(err, errInUse)):
-		m.record(name, e, skipped, errors.New("skipped, because the target has a different stream with this name"))
+		m.record(name, e, skipped, errors.New("skipped, because the target has a different stream with this name, "+
+			"which can lack messages of the source"))
 	default:
 		m.record(name, e, failed, err)
 	}
