@@ -9,12 +9,14 @@ import (
 	"testing"
 
 	"mainstem/stream"
+	"mainstem/test/tiers"
 )
 
 // notCopied lists the members of a listing that a copy does not share with its original. A new member must match.
 var notCopied = []string{"next_offset", "created_at", "last_write_at"}
 
 func TestACopyHasEverySettingAndTheEndOfItsOriginal(t *testing.T) {
+	tiers.Require(t, tiers.CI)
 	_, from := dev(t)
 	for name, headers := range map[string][]string{
 		"ttl":       {"Stream-TTL", "3600", "Stream-TTL-After-Close", "600", "Stream-Labels", "state=running"},
@@ -77,6 +79,7 @@ func TestEachFieldOfThePolicyIsASetting(t *testing.T) {
 }
 
 func TestACopyWithoutTheMarkOfItsWillIsReported(t *testing.T) {
+	tiers.Require(t, tiers.CI)
 	_, from := dev(t)
 	streamRequest(t, "PUT", from+"/s", "lost", "Stream-Closed", "true", "Stream-Close-Reason", "lease_expired", "Stream-Close-Will", "true")
 	_, to := dev(t)

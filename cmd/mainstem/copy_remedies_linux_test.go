@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"mainstem/cmd/mainstem/cli"
+	"mainstem/test/tiers"
 )
 
 // askedOnTerminal runs a command on a terminal. It fails unless the command asks the question, and succeeds exactly after a yes.
@@ -18,6 +19,7 @@ func askedOnTerminal(t *testing.T, question, answer string, args ...string) {
 }
 
 func TestCopiesAskBeforeTheyDropOrRepeatMessages(t *testing.T) {
+	tiers.Require(t, tiers.CI)
 	_, from := dev(t)
 	streamRequest(t, "PUT", from+"/s", "new")
 	for name, command := range copyCommands(t, from) {

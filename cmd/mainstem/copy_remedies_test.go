@@ -10,11 +10,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"mainstem/test/tiers"
 )
 
 // Each test follows the advice of an error in the situation that prints it.
 
 func TestSkipCompletesTheCopiesOfAKilledCommand(t *testing.T) {
+	tiers.Require(t, tiers.CI)
 	_, from := dev(t)
 	long := strings.Repeat("0123456789", 150_000)
 	for name, data := range map[string]string{"used": "ab", "empty": "ab", "half": long, "absent": "ab", "foreign": long} {
@@ -46,6 +49,7 @@ func TestSkipCompletesTheCopiesOfAKilledCommand(t *testing.T) {
 }
 
 func TestARefusalNamesTheStreamsThatWouldLackMessagesFirst(t *testing.T) {
+	tiers.Require(t, tiers.CI)
 	_, from := dev(t)
 	_, to := dev(t)
 	for i := range 12 {
@@ -64,6 +68,7 @@ func TestARefusalNamesTheStreamsThatWouldLackMessagesFirst(t *testing.T) {
 }
 
 func TestTheRemediesThatDeleteAStreamSayWhatIsLost(t *testing.T) {
+	tiers.Require(t, tiers.CI)
 	_, from := dev(t)
 	_, to := dev(t)
 	first := streamRequest(t, "PUT", from+"/s", "old")
@@ -105,6 +110,7 @@ func wantNoBacklog(t *testing.T, base string) {
 
 // An append updates 16 subscriptions itself, and a response lists 1,000.
 func TestTheReplayGuardHoldsBesideManySubscriptions(t *testing.T) {
+	tiers.Require(t, tiers.CI)
 	_, from := dev(t)
 	streamRequest(t, "PUT", from+"/orders/open", "1")
 	streamRequest(t, "PUT", from+"/orders/closed", "1", "Stream-Closed", "true")
@@ -128,6 +134,7 @@ func TestTheReplayGuardHoldsBesideManySubscriptions(t *testing.T) {
 
 // The details of a subscription show at most 10,000 of its streams.
 func TestTheReplayGuardFindsAnyStreamOfALargeSubscription(t *testing.T) {
+	tiers.Require(t, tiers.CI)
 	_, from := dev(t)
 	streamRequest(t, "PUT", from+"/z", "1")
 	file := works(t, from, "", "", "export")
@@ -144,6 +151,7 @@ func TestTheReplayGuardFindsAnyStreamOfALargeSubscription(t *testing.T) {
 }
 
 func TestTheRemediesForACopyThatWasNotSkipped(t *testing.T) {
+	tiers.Require(t, tiers.CI)
 	_, from := dev(t)
 	streamRequest(t, "PUT", from+"/s", "1")
 	file, skipping := works(t, from, "", "", "export"), []string{"import", "--on-replay=skip"}

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"mainstem/test/tiers"
 )
 
 // spawn runs main in a process of its own. prepare connects its outputs. wait returns its exit code.
@@ -124,6 +126,7 @@ func TestDevEndsWithItsTerminal(t *testing.T) {
 }
 
 func TestAHangupLetsAnImportRemoveItsUnfinishedCopy(t *testing.T) {
+	tiers.Require(t, tiers.CI)
 	hangups := make(chan os.Signal, 1) // See TestDevEndsWithItsTerminal.
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer signal.Stop(hangups)
