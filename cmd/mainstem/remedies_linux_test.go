@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -21,8 +23,8 @@ type mailer struct {
 }
 
 // newMailer leaves orders/1 with three unhandled messages, of which the first has failed, and orders/2 with a timer.
-func newMailer(t *testing.T) mailer {
-	_, base := devWith(t, nil, "--storage-mode=memory")
+func newMailer(t *testing.T, environ ...string) mailer {
+	_, base := devWith(t, environ, "--storage-mode=memory")
 	m := mailer{t, base, expectOutputOf(t, base)}
 	eventually(t, "the subscription", func() bool {
 		_, _, code := runWith(t, nil, "subscription", "create", "mailer", "--pattern=orders/*", "--url", base)
@@ -196,4 +198,48 @@ func TestDoctorReportsLostMessages(t *testing.T) {
 		eventually(t, "the loss", func() bool { return strings.Contains(m.output(args), "lost messages") })
 		m.expect(args, `warning subscriptions: subscription "mailer" has lost messages: a TTL or retention removed \d+ B .* raise the TTL`)
 	}
+}
+
+func TestTheRemediesThatDeleteStreams(t *testing.T) {
+	m := newMailer(t, "DS_LIMITS__MAX_TOTAL_BYTES=100KiB")
+	large := "stream create %s --content-type=text/plain " + strings.Repeat("x", 60<<10)
+	m.expect(fmt.Sprintf(large, "a"), "created")
+	m.expect(fmt.Sprintf(large, "b"), "max_total_bytes.* delete")
+	m.answer("stream delete a", "including messages that subscriptions have not handled", "y")
+	m.expect(fmt.Sprintf(large, "b"), "created")
+
+	m.expect("stream create c --content-type=json [1] --closed", "created")
+	m.expect("stream create c --content-type=json", "delete the stream first")
+	m.expect("stream fork c fork", "fork")
+	m.answer("stream delete c", "cannot be undone", "y")
+	m.expect("stream create c --content-type=json", "erase")
+	m.answer("stream erase c", "from all its forks", "y")
+	m.expect("stream create c --content-type=json", "created")
+	m.expectCursors()
+}
+
+func TestTheRemediesThatRepeatMessages(t *testing.T) {
+	m := newMailer(t)
+	m.expect("stream read orders/1 --offset=0000000000000999_0000000000000000", "-1, which can repeat messages")
+	m.expect("stream read orders/1 --offset=-1 --quiet", `^\[0,1,2,3,4\]$`)
+
+	resume := filepath.Join(t.TempDir(), "resume")
+	if err := os.WriteFile(resume, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	m.expect("stream read orders/1 --quiet --resume="+resume, "delete it to begin at --offset, which can repeat")
+	if err := os.Remove(resume); err != nil {
+		t.Fatal(err)
+	}
+	m.expect("stream read orders/1 --quiet --resume="+resume, `^\[0,1,2,3,4\]$`)
+
+	m.expect("subscription create mailer --pattern=orders/* --lease=1m", "send the configuration .* skip or repeat messages")
+	m.expect("subscription create mailer --pattern=orders/*", "^created")
+	m.expectCursors()
+
+	m.send("POST", "/fetch", `{"worker":"killed","wait_ms":0}`)
+	m.expect("subscription delete mailer", "repeat all its messages.* add --force")
+	m.answer("subscription delete mailer --force", "would handle all messages again", "y")
+	m.expect("subscription create mailer --pattern=orders/*", "^created")
+	m.expect("subscription show mailer", "orders/1 0 5 pending")
 }
