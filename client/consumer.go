@@ -39,7 +39,7 @@ type MessageInfo struct {
 	// a primary key or as an idempotency key.
 	Key      string
 	UpToDate bool // This was the last message of the stream when the consumer read it.
-	// AppendedAt is when the cluster stored the message. It is zero if a node of version 0.7.0 has delivered it.
+	// AppendedAt is when the cluster stored the message.
 	AppendedAt time.Time
 }
 

@@ -61,7 +61,7 @@ func TestConsumersDeployBesideThePreviousRelease(t *testing.T) {
 	harness.Parallel(t, harness.Busy)
 	harness.NeedHistory(t)
 	root, dir := harness.Root(t), t.TempDir()
-	harness.Output(t, root, "git", "archive", "--output", filepath.Join(dir, "sdk.tar"), "a487b57d:sdk/js", "src", "package.json")
+	harness.Output(t, root, "git", "archive", "--output", filepath.Join(dir, "sdk.tar"), "cd8817d4:sdk/js", "src", "package.json")
 	harness.Output(t, dir, "tar", "-xf", "sdk.tar")
 	node := strings.TrimSpace(harness.Output(t, root, "bash", "sdk/js/setup.sh", "node"))
 	cluster := harness.StartCluster(t, 3, "--inline-messages")

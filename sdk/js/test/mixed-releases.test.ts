@@ -33,14 +33,14 @@ async function packageOf(commit: string, version: string): Promise<Package> {
   return (await import(join(folder, "src/adapters/ai-sdk.ts"))) as Package
 }
 
-describe("servers of 0.7.0 and of today", { concurrency: 4, timeout }, () => {
+describe("servers of 0.8.0 and of today", { concurrency: 4, timeout }, () => {
   let old: Package
 
-  before(async () => (old = await packageOf("a487b57d", "0.7.0")))
+  before(async () => (old = await packageOf("cd8817d4", "0.8.0")))
 
   for (const isUpgrade of [true, false]) {
     it(
-      `continue a run of ${isUpgrade ? "0.7.0" : "today"} with the instructions of prepareStep`,
+      `continue a run of ${isUpgrade ? "0.8.0" : "today"} with the instructions of prepareStep`,
       withSite(async (site) => {
         const clerk = new Clerk()
         await clerk.crashOn(site, site.add(clerk.generate, {}, {}, isUpgrade ? old : today))
@@ -52,7 +52,7 @@ describe("servers of 0.7.0 and of today", { concurrency: 4, timeout }, () => {
 
     for (const [fault, point] of cases) {
       it(
-        `continue a run of ${isUpgrade ? "0.7.0" : "today"} after a ${fault} in ${point}`,
+        `continue a run of ${isUpgrade ? "0.8.0" : "today"} after a ${fault} in ${point}`,
         withSite(async (site) => {
           const [agent, oracle] = [new ScriptedAgent("anthropic", script), new ScriptedAgent("anthropic", script)]
           const [first, second] = (isUpgrade ? [old, today] : [today, old]).map((sdk) =>
@@ -84,7 +84,7 @@ describe("servers of 0.7.0 and of today", { concurrency: 4, timeout }, () => {
   }
 
   it(
-    "let 0.7.0 continue a run after its pause",
+    "let 0.8.0 continue a run after its pause",
     withSite(async (site) => {
       const worker = new Worker()
       const overloaded = Object.assign(new Error("Overloaded"), { statusCode: 529 })
@@ -101,7 +101,7 @@ describe("servers of 0.7.0 and of today", { concurrency: 4, timeout }, () => {
   )
 
   it(
-    "let 0.7.0 continue a run whose last attempt has no copy",
+    "let 0.8.0 continue a run whose last attempt has no copy",
     withSite(async (site) => {
       const worker = new Worker()
       const overloaded = Object.assign(new Error("Overloaded"), { statusCode: 529 })
@@ -119,7 +119,7 @@ describe("servers of 0.7.0 and of today", { concurrency: 4, timeout }, () => {
   )
 
   it(
-    "let 0.7.0 continue a run that was reserved",
+    "let 0.8.0 continue a run that was reserved",
     withSite(async (site) => {
       const [worker, attempts] = [new Worker(), [] as string[]]
       function on(server: string): typeof worker.generate {
@@ -128,7 +128,7 @@ describe("servers of 0.7.0 and of today", { concurrency: 4, timeout }, () => {
           worker.generate(signal, messages, run)
         )
       }
-      const former = site.add(on("0.7.0"), {}, {}, old)
+      const former = site.add(on("0.8.0"), {}, {}, old)
       await site.ask(site.add(on("web"), {}, { maxRuns: 0 }))
       await until("the reservation", async () => (await site.leases())[0]?.closed)
       assert.equal((await former.chats.history(site.id)).isAnswering, true)
@@ -141,7 +141,7 @@ describe("servers of 0.7.0 and of today", { concurrency: 4, timeout }, () => {
       await former.runs.start()
       const { outcomes, texts } = await site.ended()
       assert.deepEqual([outcomes, texts, worker.calls], [undefined, ["q", whole], ["c1", "c2"]])
-      assert.deepEqual([attempts, former.errors, current.errors], [["1 today", "2 0.7.0"], [], []])
+      assert.deepEqual([attempts, former.errors, current.errors], [["1 today", "2 0.8.0"], [], []])
     }),
   )
 })

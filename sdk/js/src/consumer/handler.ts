@@ -12,7 +12,7 @@ export interface MessageInfo {
   index: number
   /** An idempotency key that is stable across redeliveries and unique within the cluster. */
   key: string
-  /** When the cluster stored the message. It is missing if a node that awaits its upgrade has delivered it. */
+  /** When the cluster stored the message. */
   appendedAt: Date
   /** Whether this was the last message of the stream when the consumer read it. */
   upToDate: boolean

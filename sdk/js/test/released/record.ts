@@ -142,7 +142,8 @@ ids.push("files", "metadata", "continued")
 for (const id of ids) sample.chats[id] = { history: true, running: id === "running", ...(await show(chats, id, true)) }
 // The server of "crashed" is still alive here, so the open runs continue in a copy.
 await restoreStreams(mainstem, "copy/", sample.streams)
-const copies = createChats(mainstem, { prefix: "copy/" })
+// The images are arbitrary bytes, which a model would not get.
+const copies = createChats(mainstem, { prefix: "copy/", commonFiles: false })
 for (const id of ["handed-over", "crashed"]) {
   sample.chats[id] = {
     history: true,

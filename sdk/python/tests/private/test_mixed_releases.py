@@ -31,7 +31,7 @@ pytestmark = pytest.mark.tier("release")
 
 __all__ = ["site", "stage"]
 
-RELEASE = "a487b57d"
+RELEASE = "cd8817d4"
 # It continues the run for one step, and then prints the roles of the history that it reads.
 OLD_SERVER = """
 import asyncio, sys
@@ -42,7 +42,7 @@ from mainstem import Chats, Mainstem, Runs
 from mainstem.frameworks import pydantic_ai
 
 async def main(url, key, provider, name):
-    assert hasattr(Chats, "reserve"), "this is today's package"
+    assert sys.modules["mainstem"].__file__.startswith(sys.path[1]), "this is today's package"
     leaving = asyncio.get_running_loop().create_future()
     async def search(key: str) -> ToolReturn:
         leaving.set_result(asyncio.create_task(runs.hand_over(grace_seconds=3600)))
@@ -123,7 +123,7 @@ async def model(run):
     yield f"attempt {run.attempt} after {results}"
 
 async def main(url, key, folder):
-    assert hasattr(Chats, "reserve"), "this is today's package"
+    assert sys.modules["mainstem"].__file__.startswith(sys.path[1]), "this is today's package"
     async with Mainstem(url, token=key) as client:
         async with Runs(Chats(client, lease_seconds=3600), model, folder=folder, deadline_seconds=7200):
             async for state in client.follow(folder):

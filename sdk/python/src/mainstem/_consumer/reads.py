@@ -13,7 +13,7 @@ _DESCRIBED_MAX = 1000
 
 
 def append_times(grant: dict[str, Any]) -> list[int]:
-    """Returns the append time of each message of a grant, in Unix milliseconds. A node of 0.7.0 sends none."""
+    """Returns the append time of each message of a grant, in Unix milliseconds."""
     times: list[int] = []
     for (start, ms), (end, _) in pairwise([*grant.get("times", ()), (grant["next_index"], 0)]):
         times += [ms] * (end - start)

@@ -182,7 +182,7 @@ if os.environ.get("RECORD"):
         for id in sorted(one.id for one in (await chats.list(app.folder)).chats):
             shown = sample["chats"][id] = {"history": True, "running": False}
             if id in ("handed-over", "crashed"):
-                shown["continuation"] = await continue_run(chats, copy, id)
+                shown["continuation"] = await continue_run(Chats(client, common_files=False), copy, id)
             shown |= await show(chats, copy if "continuation" in shown else app.folder, id)
         await write_sample(DIRECTORY, sample)
 
