@@ -8,6 +8,7 @@ import { setTimes } from "../times.ts"
 import { withSite, Worker } from "./attempts.ts"
 import { Device, recording } from "./devices.ts"
 import { answer, openPage, plain, say, summary } from "./pages.ts"
+import { valuesOf } from "./streams.ts"
 import { aborted, range, streamOf, timeout, until } from "./support.ts"
 
 const whole = ["q", "step 1 output-available step 2 output-available done"]
@@ -74,12 +75,13 @@ describe("a tab with a run that continues", { concurrency: 4, timeout }, () => {
       setTimes({ previewMsPerKiB: timeout })
       const result = { type: "tool-output-available", toolCallId: "c" } as const
       site.add(async function* () {
-        yield* streamOf<UIMessageChunk>(
+        const chunks = streamOf<UIMessageChunk>(
           { type: "tool-input-available", toolCallId: "c", toolName: "research", input: {} },
           ...range(0, 600).map((i) => ({ ...result, output: `${i}`.padEnd(20_000), preliminary: true })),
           { ...result, output: "done" },
           ...say("end"),
         )
+        yield* valuesOf(chunks)
       })
       const network = recording(site.fetch)
       const asker = new Device(network.fetch, { id: site.id })
