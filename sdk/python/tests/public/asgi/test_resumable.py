@@ -289,11 +289,11 @@ async def test_slow_stop_spares_the_next_answer(wrap: Any, proxy: Proxy, connect
 
     async def handle(request: Any) -> Any:
         if request.method == "POST":
-            calls.append(await with_tokens(ask(wrap(chat_app(model))), 1))
+            calls.append(await with_tokens(ask(wrap(chat_app(model), mainstem=connect())), 1))
         return await proxy.forward(request)
 
     proxy.handle = handle
-    first = await with_tokens(ask(wrap(chat_app(model))), 1)
+    first = await with_tokens(ask(wrap(chat_app(model), mainstem=connect())), 1)
     assert (await Call(wrap(mainstem=connect(proxy.url)), STOP)).status == 204
     await first
     model.finish()
@@ -344,7 +344,7 @@ async def test_outer_middlewares_serve_resumed_answers(wrap: Any, proxy: Proxy, 
     def outer(app: Any) -> Any:
         return GZipMiddleware(BaseHTTPMiddleware(app, lambda request, call_next: call_next(request)))
 
-    app = outer(wrap(streaming([body := b'{"a":1}\n' * 100], "application/x-ndjson")))
+    app = outer(wrap(streaming([body := b'{"a":1}\n' * 100], "application/x-ndjson"), mainstem=connect()))
     for line in "POST /chat", RESUME:
         assert gzip.decompress((await Call(app, line, {"answer-id": "a", "accept-encoding": "gzip"})).body) == body
     gate = proxy.hold()
