@@ -265,8 +265,8 @@ func (s *scene) append(c *client.Client, st step) error {
 		Labels: labelsOf(st.Labels), IfMatch: h["If-Match"], Seq: h["Stream-Seq"], Close: h["Stream-Closed"] == "true", ID: st.ID,
 		Create: st.Creates,
 	}
-	if st.ID == "" {
-		options.Producer = &client.Producer{ID: cmp.Or(h["Producer-Id"], rand.Text()), Epoch: epoch, Seq: seq}
+	if id := h["Producer-Id"]; id != "" {
+		options.Producer = &client.Producer{ID: id, Epoch: epoch, Seq: seq}
 	}
 	data, _ := hex.DecodeString(st.Hex)
 	count := len(st.Append)

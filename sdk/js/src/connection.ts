@@ -237,7 +237,7 @@ export class Connection {
       if (!limited) this.#failover.leave(node)
       const triedAll = ++failures >= this.nodes.length
       const retryMs = retrySeconds === undefined ? defaultRetryMs(this.#contacted) : retrySeconds * 1000
-      const isFinal = (!token || bearer) && !isRepeatable(init, headers)
+      const isFinal = (!token || bearer) && !isRepeatable(init.method, headers)
       if (isFinal || (triedAll && Date.now() - firstFailure >= Math.min(retryMs, retryMsMax))) {
         if (response) return response
         throw error

@@ -34,8 +34,8 @@ export interface WriteOptions extends LabelOptions {
 }
 
 export interface ProducerOptions {
-  /** A producer that the stream remembers. Without one, each append has a temporary producer. */
-  identity?: Identity | undefined
+  /** A writer's producer, whose sequence numbers reveal a gap after a restore. Other appends have temporary ones. */
+  identity?: Identity
   sharing: Sharing
   /** Headers of all appends. */
   headers?: Record<string, string>
@@ -148,9 +148,10 @@ export class Producer {
     this.#options = options
   }
 
+  /** The headers of a writer's heartbeat. */
   get headers(): Record<string, string> {
     const { identity, headers } = this.#options
-    return { ...headers, ...(identity && producerHeaders(identity, this.#seq)) }
+    return { ...headers, ...producerHeaders(identity!, this.#seq) }
   }
 
   /** The number of stored appends without IDs. */
@@ -354,8 +355,6 @@ export class Producer {
     if (append.ids) return { "Stream-Message-Ids": append.ids.header }
     if (hasOwnProducer(append)) return {}
     if (identity) return producerHeaders(identity, this.#seq)
-    // A close without messages cannot have a temporary producer. A stream keeps only one such closer.
-    if (!append.count) return producerHeaders({ id: crypto.randomUUID(), epoch: 0 }, 0)
     append.temporary ??= sharing.producers.take(this.#name)
     return producerHeaders(append.temporary, 0)
   }

@@ -13,9 +13,8 @@ export function defaultRetryMs(hasContact: boolean): number {
 }
 
 /** The server recognises a repeated append only by its producer headers, its IDs or the closed stream. */
-export function isRepeatable({ method, body }: RequestInit, headers: Headers): boolean {
-  if (method !== "POST" || (!body && headers.has("Stream-Lease"))) return true // A heartbeat stores nothing.
-  return ["Producer-Id", "Stream-Message-Ids", "Stream-Closed"].some((name) => headers.has(name))
+export function isRepeatable(method: string | undefined, headers: Headers): boolean {
+  return method !== "POST" || ["Producer-Id", "Stream-Message-Ids", "Stream-Closed"].some((name) => headers.has(name))
 }
 
 /** A full disk (507) needs an operator, so the caller learns of it at once. */

@@ -152,10 +152,8 @@ export class Writer<T = unknown> {
     this.#binding = incarnation ? { "Stream-Incarnation": incarnation } : noRules
     this.#contentType = contentTypeOf(options)
     this.#will = encodeAll(options.will === undefined ? [] : [options.will], this.#contentType)
-    // A stream keeps the producer of its creator, which reveals a gap after a restore. Later writers would pile up.
-    const creator = put.status === 201 ? { id: crypto.randomUUID(), epoch: 0 } : undefined
     this.#producer = new Producer(connection, name, {
-      identity: options.attempt ? { id: "attempt", epoch: options.attempt.epoch } : creator,
+      identity: { id: options.attempt ? "attempt" : crypto.randomUUID(), epoch: options.attempt?.epoch ?? 0 },
       sharing,
       headers: { ...this.#binding, ...(!isJson(this.#contentType) && { "Content-Type": this.#contentType }) },
       explain: (error) => this.#explain(error),

@@ -264,11 +264,11 @@ describe("append", { concurrency: true, timeout }, () => {
     )
   })
 
-  it("returns no wrong number if another client appends before a repetition", async () => {
+  it("returns its own number if another client appends before a repetition", async () => {
     const name = unique()
     await mainstem.create(name)
     const client = connect({ fetch: overtakenFetch(name, () => mainstem.append(name, "other")) })
-    assert.equal(await client.append(name, "mine"), undefined)
+    assert.equal(await client.append(name, "mine"), 0)
     assert.deepEqual(await all(mainstem.messages(name, { live: false })), ["mine", "other"])
   })
 

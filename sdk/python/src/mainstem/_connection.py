@@ -60,7 +60,7 @@ NO_RULES = {"Stream-Rules": "none"}
 
 @dataclass
 class Request:
-    """A request that can be repeated. Each POST therefore has producer headers or IDs, or stores no message."""
+    """A request that can be repeated. Each POST therefore has producer headers or IDs, or closes its stream."""
 
     method: str
     path: str

@@ -2,7 +2,6 @@
 
 import asyncio
 import time
-import uuid
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
@@ -141,7 +140,7 @@ class Producer:
         messages. `explain` returns the error that the callers get for a failed append.
         """
         self.identity: Identity | None = None
-        """A producer that the stream remembers. Without one, each append has a temporary producer."""
+        """A writer's producer, whose sequence numbers reveal a gap after a restore. Others are temporary."""
         self.backlog = 0
         """The bytes that are not yet stored."""
         self.seq = 0
@@ -359,8 +358,6 @@ class Producer:
             headers["Stream-Message-Ids"] = append.ids
         elif self.identity:
             headers |= _headers_of(self.identity, self.seq)
-        elif not body:  # Such a close cannot have a temporary producer. A stream keeps only one closer.
-            headers |= _headers_of((str(uuid.uuid4()), 0), 0)
         elif not append.has_own_producer:
             headers |= _headers_of(temporary := producers.take(self._name), 0)
         doubt = append.doubt = Doubt(is_temporary=bool(temporary))

@@ -96,9 +96,7 @@ class Writer:
             explain=self._explain,
             content_type=lease.content_type,
         )
-        # A stream keeps the producer of its creator, which reveals a gap after a restore. Later writers would pile up.
-        if put.status == 201:
-            self._producer.identity = str(uuid.uuid4()), 0
+        self._producer.identity = str(uuid.uuid4()), 0
         # `InnerWriter` sets these three.
         self._on_abort: Callable[[], None] = lambda: None
         self._failure_labels: Labels | None = None

@@ -316,11 +316,11 @@ async def test_the_cancellation_of_one_append_leaves_the_others(connect: Connect
     assert await asyncio.gather(*appends[1:]) == list(range(1, 24))
 
 
-async def test_returns_no_wrong_number_after_a_lost_response(connect: Connect, proxy: Proxy, name: str) -> None:
+async def test_returns_its_own_number_after_a_lost_response(connect: Connect, proxy: Proxy, name: str) -> None:
     other = connect()
     await other.create(name)
     proxy.lose_responses(lambda: other.append(name, "other"))
-    assert await connect(proxy.url).append(name, "mine") is None
+    assert await connect(proxy.url).append(name, "mine") == 0
     assert await collect(other.messages(name, live=False)) == ["mine", "other"]
 
 
