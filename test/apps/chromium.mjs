@@ -1,6 +1,7 @@
 import { chromium } from "playwright-core"
 
-export const browser = await chromium.launch({ executablePath: process.env.CHROMIUM, handleSIGTERM: false })
+const args = process.env.CHROMIUM_ARGS?.split(" ")
+export const browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args, handleSIGTERM: false })
 process.on("SIGTERM", () => browser.close().finally(() => process.exit()))
 
 // openPage opens a page that shares no connections with other pages. The Go test limits the time.
