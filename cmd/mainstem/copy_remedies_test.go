@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"net/http"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -181,4 +182,32 @@ func TestTheRemediesForACopyThatWasNotSkipped(t *testing.T) {
 		works(t, to, file, "already complete", skipping...)
 		wantNoBacklog(t, to)
 	}
+}
+
+func TestTheRemedyForADamagedNewestBackupSaysWhatIsLost(t *testing.T) {
+	tiers.Require(t, tiers.CI)
+	_, from := dev(t)
+	backups := t.TempDir()
+	streamRequest(t, "PUT", from+"/s", "old")
+	works(t, from, "", "", "backup", "create", backups, "--url", from)
+	streamRequest(t, "POST", from+"/s", "new", "Content-Type", "application/octet-stream")
+	eventually(t, "a backup with a later ID", func() bool {
+		_, _, code := tool(t, from, "", "backup", "create", backups, "--url", from)
+		return code == 0
+	})
+	manifests, err := filepath.Glob(filepath.Join(backups, "*", "manifest.json"))
+	if err != nil || len(manifests) != 2 {
+		t.Fatalf("got %v and %v, want two backups", manifests, err)
+	}
+	if err := os.WriteFile(manifests[1], []byte("{"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	restore := []string{"backup", "restore", backups, "--streams", "s", "--prefix", "restored/", "--url", from}
+	_, notes, code := tool(t, from, "", restore...)
+	remedy := regexp.MustCompile(`--backup (\S+) selects an older one, which lacks the later writes`).FindStringSubmatch(notes)
+	if code == 0 || remedy == nil {
+		t.Fatalf("got exit %d and %s", code, notes)
+	}
+	works(t, from, "", "", append(restore, "--backup", remedy[1])...)
+	wantStreamData(t, from, "restored/s", "old")
 }
