@@ -36,7 +36,9 @@ class MessageInfo:
 
     @property
     def appended_at(self) -> datetime:
-        """When the cluster stored the message, in UTC. Comparisons and `asdict` omit it, and a unit test can assign it."""
+        """When the cluster stored the message, in UTC.
+        Comparisons and `asdict` omit it, and a unit test can assign it.
+        """
         value: Any = getattr(self, "_appended_at", None)
         return _EPOCH + timedelta(milliseconds=value) if isinstance(value, int) else cast(datetime, value)
 
