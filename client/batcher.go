@@ -44,10 +44,10 @@ type batcher struct {
 	ticket   string // "" if there is none
 	renewAt  time.Time
 	asking   <-chan struct{} // ends with a request for a ticket; nil if no call has to wait
-	open     *sharedRequest  // takes further parts; can be nil
+	open     *batchedRequest // takes further parts; can be nil
 }
 
-type sharedRequest struct {
+type batchedRequest struct {
 	parts []part
 	size  int
 
@@ -192,7 +192,7 @@ func (b *batcher) share(ctx context.Context, p part) (partResult, error) {
 	size := len(p.Body) + len(p.Stream) + len(p.MessageID) + len(p.ProducerID)
 	b.mu.Lock()
 	if b.open == nil || len(b.open.parts) == partsMax || b.open.size+size > b.bytesMax {
-		b.open = &sharedRequest{done: make(chan struct{})}
+		b.open = &batchedRequest{done: make(chan struct{})}
 		go b.send(context.WithoutCancel(ctx), b.open) // ends with its request, or with the client
 	}
 	joined, index := b.open, len(b.open.parts)
@@ -214,7 +214,7 @@ func (b *batcher) share(ctx context.Context, p part) (partResult, error) {
 }
 
 // send sends a batch, after the goroutines that are ready to run have had their turn to join it.
-func (b *batcher) send(ctx context.Context, joined *sharedRequest) {
+func (b *batcher) send(ctx context.Context, joined *batchedRequest) {
 	defer close(joined.done)
 	runtime.Gosched()
 	b.mu.Lock()

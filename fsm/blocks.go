@@ -28,7 +28,7 @@ func (b *blocks) HasBlocks() bool { return b.total > 0 }
 func (b *blocks) Block(folder stream.Digest) stream.Block {
 	block := b.storedBlock(folder)
 	if block != (stream.Block{}) {
-		block.Since = b.globals.Rewind.Adjust(block.Since, b.globals.Now)
+		block.Since = b.globals.ClockRepairs.Adjust(block.Since, b.globals.Now)
 	}
 	return block
 }
@@ -86,7 +86,7 @@ func (b *blocks) stageBlocks() {
 func (m *Machine) EachBlock(after *stream.Digest, visit func(stream.Digest, stream.Block) bool) error {
 	globals := m.engine.Globals()
 	return m.reportCorruption(m.engine.EachBlock(after, func(folder stream.Digest, block stream.Block) bool {
-		block.Since = globals.Rewind.Adjust(block.Since, globals.Now)
+		block.Since = globals.ClockRepairs.Adjust(block.Since, globals.Now)
 		return visit(folder, block)
 	}))
 }

@@ -153,7 +153,7 @@ func TestABlockKeepsItsDurationWhenTheTimeOfTheLogIsRepaired(t *testing.T) {
 				n.now = c.before
 				n.must(blockOf("a/", 60, "ann"))
 				n.now = c.after
-				n.must(stream.RewindTime{})
+				n.must(stream.RepairClock{})
 				n.followRewinds()
 				n.sweepAt(epoch + oneMinute - 1)
 				n.wantCode(stream.FolderBlocked, create("a/x", ""))

@@ -117,11 +117,11 @@ func streamBounds() map[string]bound {
 			return stream.Compact{Name: "s", DeleteRetention: stream.Time(w.IntN(2)) << 40}
 		}},
 		"stream.OpenSession": {writes: 1 + stream.SessionsMax, random: func(*largeState) any { return stream.OpenSession{} }},
-		"stream.RewindTime": {writes: stream.SessionsMax, random: func(w *largeState) any {
+		"stream.RepairClock": {writes: stream.SessionsMax, random: func(w *largeState) any {
 			w.now = w.now.Add(time.Hour)
 			w.must(stream.OpenSession{})
 			w.now = w.now.Add(-time.Hour)
-			return stream.RewindTime{}
+			return stream.RepairClock{}
 		}},
 		"stream.BlockFolder": {reads: 5, writes: 6, random: func(w *largeState) any {
 			return blockOf(fmt.Sprint("blocked/", w.IntN(4), "/"), 1+uint64(w.IntN(100)), fmt.Sprint(w.IntN(2)))
@@ -199,10 +199,10 @@ func subscriptionBounds() map[string]bound {
 		}},
 		// A fetch runs the timers too. It rewrites the links that it settles, those that it leases, and the suspects that it passes.
 		"subs.Fetch": {reads: (2 + 4) * named, writes: 3 * moved, random: func(w *largeState) any { return w.busyWorker() }},
-		"subs.RunTimers": {reads: 2 * named, writes: 2 * moved, random: func(w *largeState) any {
+		"subs.RunDeadlines": {reads: 2 * named, writes: 2 * moved, random: func(w *largeState) any {
 			c := w.busyWorker()
 			w.now = w.now.Add(time.Minute)
-			return subs.RunTimers{Number: c.Number}
+			return subs.RunDeadlines{Number: c.Number}
 		}},
 		"subs.RewindAll": one(func(w *largeState) any { return subs.RewindAll{ID: subs.ID(fmt.Sprint("u", 1+w.IntN(many)))} }),
 		"subs.SetPaused": one(func(*largeState) any { return subs.SetPaused{ID: "u1", IsPaused: true} }),

@@ -26,7 +26,7 @@ func checkSamples(t testing.TB) (encoded [][]byte) {
 		subs.StartWake{Number: 3, WakeID: "w"}, subs.Claim{ID: "s", Worker: "me", WakeID: "w"},
 		subs.Ack{Number: 3, Endpoint: subs.PullWake, Generation: 1, WakeID: "w", Acks: []subs.Cursor{{Stream: "a"}}},
 		subs.Fetch{Number: 3, Worker: "me", StreamsMax: 2, Acks: []subs.LeaseAck{{Lease: subs.Lease{Stream: "a", Token: 9}, Done: 1}}},
-		subs.RunTimers{Number: 3},
+		subs.RunDeadlines{Number: 3},
 		subs.RemoveStream{ID: "s", Stream: "a"}, subs.ExpireLease{Number: 3, Generation: 1}, subs.Delete{ID: "s"},
 		subs.PutKey{Key: subs.Key{Kid: "k", Public: []byte{1}}},
 	} {

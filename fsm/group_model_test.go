@@ -70,7 +70,7 @@ func TestAGroupFollowsItsModel(t *testing.T) {
 			for i := range 1000 {
 				if i == 700 || i == 850 {
 					m.now, m.isRewound = m.now-oneDay, true
-					m.record(stream.RewindTime{})
+					m.record(stream.RepairClock{})
 					for _, b := range slices.Concat(m.workers[:]...) {
 						b.validUntil -= oneDay
 					}
@@ -301,7 +301,7 @@ func (m *groupModel) lead() {
 		}
 		m.require(i < 5, "the task %d stays due in %+v", task, s)
 		m.submit(map[subs.Task]subs.Command{
-			subs.TaskWake: subs.StartWake{Number: m.number, WakeID: "w"}, subs.TaskRunTimers: subs.RunTimers{Number: m.number},
+			subs.TaskWake: subs.StartWake{Number: m.number, WakeID: "w"}, subs.TaskRunDeadlines: subs.RunDeadlines{Number: m.number},
 			subs.TaskExpireLease: subs.ExpireLease{Number: m.number, Generation: s.Generation},
 		}[task])
 	}
@@ -431,7 +431,7 @@ func (m *groupModel) checkGroup() {
 		count(&want.FailingWorkers, !w.IsStopping && w.IsFailing())
 		count(&want.Busy, !w.IsStopping && len(w.Leases) > 0)
 		count(&want.Exclusive, !w.IsStopping && len(w.Leases) > 0 && w.IsExclusive)
-		keys[subs.Timer{At: w.TimerAt, Kind: subs.WorkerTimer, Name: w.Name}] = true
+		keys[subs.Deadline{At: w.DeadlineAt, Kind: subs.WorkerDeadline, Name: w.Name}] = true
 		for _, l := range w.Leases {
 			leases[l] = true
 		}
@@ -459,7 +459,7 @@ func (m *groupModel) checkGroup() {
 		m.require(l.Errors+l.Crashes <= l.Attempts, "%+v has more faults than attempts", l)
 		keys[name] = l.IsFailing()
 		keys[subs.QueueEntry{Rank: l.Rank, Name: name}] = l.Rank != 0 && l.Hold == subs.NotHeld
-		keys[subs.Timer{At: l.At, Kind: subs.LinkTimer, Name: string(name)}] = l.Hold != subs.NotHeld && l.Hold != subs.Leased
+		keys[subs.Deadline{At: l.At, Kind: subs.LinkDeadline, Name: string(name)}] = l.Hold != subs.NotHeld && l.Hold != subs.Leased
 	}
 	m.require(err == nil && s.Group == want && s.Pending == uint64(len(pending)), "got %+v, %v, want %+v and %v", s, err, want, pending)
 	m.checkRounds(s, pending)
@@ -478,9 +478,9 @@ func (m *groupModel) indexKeys(due stream.Time) map[any]bool {
 	err := errors.Join(
 		m.EachLinkError(m.number, func(name stream.Name, _ string) bool { return add(name) }),
 		m.engine.Queue(m.number, 0, math.MaxUint64, func(rank uint64, name stream.Name) bool { return add(subs.QueueEntry{Rank: rank, Name: name}) }),
-		m.engine.EachTimer(m.number, 0, 0, "", func(at stream.Time, kind byte, name string) bool {
+		m.engine.EachDeadline(m.number, 0, 0, "", func(at stream.Time, kind byte, name string) bool {
 			m.require(due != 0 && due <= at, "the timer of %s at %d is not scheduled by %d", name, at, due)
-			return add(subs.Timer{At: at, Kind: subs.TimerKind(kind), Name: name})
+			return add(subs.Deadline{At: at, Kind: subs.DeadlineKind(kind), Name: name})
 		}))
 	m.require(err == nil, "%v", err)
 	return keys

@@ -8,7 +8,7 @@ import (
 	"mainstem/stream/subs"
 )
 
-// This file has the workers, timers and errors of consumer groups as the writer sees them.
+// This file has the workers, deadlines and errors of consumer groups as the writer sees them.
 
 type workerKey struct {
 	number uint64
@@ -40,43 +40,43 @@ func (s *subscriptionState) putWorker(c subs.WorkerChange) {
 	s.changedWorkers[key] = c
 }
 
-// Timers merges the stored timers of a subscription with the uncommitted changes.
-func (s *subscriptionState) Timers(number uint64, from subs.Timer, limit int) (timers []subs.Timer) {
-	must(s.txn.engine.EachTimer(number, from.At, byte(from.Kind), from.Name, func(at stream.Time, kind byte, name string) bool {
-		t := subs.Timer{At: at, Kind: subs.TimerKind(kind), Name: name}
+// Deadlines merges the stored deadlines of a subscription with the uncommitted changes.
+func (s *subscriptionState) Deadlines(number uint64, from subs.Deadline, limit int) (deadlines []subs.Deadline) {
+	must(s.txn.engine.EachDeadline(number, from.At, byte(from.Kind), from.Name, func(at stream.Time, kind byte, name string) bool {
+		t := subs.Deadline{At: at, Kind: subs.DeadlineKind(kind), Name: name}
 		_, isChanged := s.changedWorkers[workerKey{number, name}]
-		if t.Kind == subs.LinkTimer {
+		if t.Kind == subs.LinkDeadline {
 			_, isChanged = s.changedLinks[linkKey{number, stream.Name(name)}]
 		}
 		if !isChanged {
-			timers = append(timers, t)
+			deadlines = append(deadlines, t)
 		}
-		return len(timers) < limit
+		return len(deadlines) < limit
 	}))
-	add := func(of uint64, t subs.Timer) {
+	add := func(of uint64, t subs.Deadline) {
 		if of == number && t.At != 0 && t.Compare(from) >= 0 {
-			timers = append(timers, t)
+			deadlines = append(deadlines, t)
 		}
 	}
 	for key, c := range s.changedWorkers {
-		add(key.number, subs.Timer{At: timerOf(c.After), Kind: subs.WorkerTimer, Name: key.name})
+		add(key.number, subs.Deadline{At: deadlineOf(c.After), Kind: subs.WorkerDeadline, Name: key.name})
 	}
 	for key, c := range s.changedLinks {
-		add(key.number, subs.Timer{At: c.link.TimerAt(), Kind: subs.LinkTimer, Name: string(key.name)})
+		add(key.number, subs.Deadline{At: c.link.DeadlineAt(), Kind: subs.LinkDeadline, Name: string(key.name)})
 	}
-	slices.SortFunc(timers, subs.Timer.Compare)
-	return timers[:min(limit, len(timers))]
+	slices.SortFunc(deadlines, subs.Deadline.Compare)
+	return deadlines[:min(limit, len(deadlines))]
 }
 
-func timerOf(w *subs.Worker) stream.Time {
+func deadlineOf(w *subs.Worker) stream.Time {
 	if w == nil {
 		return 0
 	}
-	return w.TimerAt
+	return w.DeadlineAt
 }
 
-func (s *subscriptionState) LastTimeRepair() stream.RewindStep {
-	return stream.RewindStep{From: s.txn.globals.Rewind.From, To: s.txn.globals.Rewind.To}
+func (s *subscriptionState) LastTimeRepair() stream.ClockRepair {
+	return stream.ClockRepair{From: s.txn.globals.ClockRepairs.From, To: s.txn.globals.ClockRepairs.To}
 }
 
 func (s *subscriptionState) BranchedAt() uint64 { return s.txn.branchedAt }
@@ -93,13 +93,13 @@ func (s *subscriptionState) stageWorkers(b *storage.Batch) {
 		} else if c.Before != nil {
 			b.PutWorker(key.number, key.name, nil)
 		}
-		b.MoveTimer(key.number, byte(subs.WorkerTimer), key.name, timerOf(c.Before), timerOf(c.After))
+		b.MoveDeadline(key.number, byte(subs.WorkerDeadline), key.name, deadlineOf(c.Before), deadlineOf(c.After))
 	}
 }
 
-// stageWork makes the stored timer and error follow the link.
+// stageWork makes the stored deadline and error follow the link.
 func (c *linkChange) stageWork(b *storage.Batch, key linkKey) {
-	b.MoveTimer(key.number, byte(subs.LinkTimer), string(key.name), c.storedLink.TimerAt(), c.link.TimerAt())
+	b.MoveDeadline(key.number, byte(subs.LinkDeadline), string(key.name), c.storedLink.DeadlineAt(), c.link.DeadlineAt())
 	switch {
 	case c.link.IsFailing() && c.errorText != "":
 		b.PutLinkError(key.number, key.name, c.errorText)

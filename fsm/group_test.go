@@ -55,9 +55,9 @@ func TestManyWorkersAreRemovedInSteps(t *testing.T) {
 		w.fetch(fmt.Sprint(i), 1)
 	}
 	w.now = w.now.Add(time.Minute)
-	w.accept(subs.RunTimers{Number: w.number})
+	w.accept(subs.RunDeadlines{Number: w.number})
 	s := w.subscription()
-	if task, at := s.NextTask(); s.ReadyLinks() == 0 || s.ReadyLinks() > stepLinks || task != subs.TaskRunTimers || at > w.now {
+	if task, at := s.NextTask(); s.ReadyLinks() == 0 || s.ReadyLinks() > stepLinks || task != subs.TaskRunDeadlines || at > w.now {
 		t.Fatalf("got %+v after one step", s)
 	}
 	w.accept(subs.Delete{ID: "s"})
@@ -74,7 +74,7 @@ func TestARevocationOutlastsAClockRewind(t *testing.T) {
 	w.fetch("first", 1)
 	w.accept(subs.Rewind{ID: "s", Stream: crowdName(0)})
 	w.now -= oneDay
-	w.must(stream.RewindTime{})
+	w.must(stream.RepairClock{})
 	for want := range 2 {
 		if got := w.fetch("second", 1); len(got) != want {
 			t.Fatalf("got %+v after %d lease periods", got, want)

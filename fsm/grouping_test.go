@@ -125,7 +125,7 @@ func TestGroupingAndRestartsDoNotChangeTheDatabaseAtTheNewestLevel(t *testing.T)
 		logs := []*raft.Log{entry(1, epoch, createCompacted)}
 		for i, batch := range commands {
 			at := times[i] + stream.Time(3-i%4)*60_000
-			batch = append([]stream.Command{stream.RewindTime{}}, batch...)
+			batch = append([]stream.Command{stream.RepairClock{}}, batch...)
 			batch = append(batch, []stream.Command{appendChanges(setRow(g.IntN(3), g.IntN(3))), stream.Compact{Name: "s"},
 				appendChanges(setRow(g.IntN(3), 1)), stream.Compact{Name: "s"}, stream.Branch{}}[g.IntN(5)])
 			logs = append(logs, entry(uint64(i+2), at, batch...))

@@ -74,7 +74,7 @@ func (m *Machine) committedBlockOver(name stream.Name, now stream.Time) (rej *st
 	globals := m.engine.Globals()
 	rej = stream.RejectBlocked(name, max(now, globals.Now), func(folder stream.Digest) stream.Block {
 		block, readErr := m.engine.Block(folder)
-		block.Since, err = globals.Rewind.Adjust(block.Since, globals.Now), cmp.Or(err, readErr)
+		block.Since, err = globals.ClockRepairs.Adjust(block.Since, globals.Now), cmp.Or(err, readErr)
 		return block
 	})
 	return rej, err

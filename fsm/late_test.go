@@ -39,7 +39,7 @@ func TestLateWritesGetTheRejectionOfTheLog(t *testing.T) {
 		creating, continuing := add(name, "x"), add(name, "x")
 		creating.Create, continuing.Create, continuing.Producer = &stream.Policy{}, &stream.Policy{}, &stream.Producer{ID: "p", Seq: 1}
 		conditional := forkOf("open/new", name, nil, 0)
-		conditional.If = &stream.Condition{Incarnation: 1}
+		conditional.If = &stream.Precondition{Incarnation: 1}
 		for _, c := range []stream.Command{
 			create(name, ""), forkOf(name, "open/live", nil, 0), add(name, "x"), creating, continuing,
 			stream.Append{Name: name, Close: true}, stream.SetLabels{Name: name, Labels: "a=b"},

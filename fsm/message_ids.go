@@ -62,7 +62,7 @@ type committedIDs struct {
 
 func (c *committedIDs) FindID(key stream.IDKey) (stream.IDRecord, bool) {
 	r, ok, err := c.engine.FindID(key)
-	r.At, c.err = c.globals.Rewind.Adjust(r.At, c.globals.Now), cmp.Or(c.err, err)
+	r.At, c.err = c.globals.ClockRepairs.Adjust(r.At, c.globals.Now), cmp.Or(c.err, err)
 	return r, ok
 }
 

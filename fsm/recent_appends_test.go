@@ -91,7 +91,7 @@ func TestRecentAppendsChangeNoResult(t *testing.T) {
 			for range 1 + random.IntN(4) {
 				commands := trimCommands(random, cold)
 				if now += stream.Time(random.IntN(700)); random.IntN(50) == 0 {
-					now, commands = now-30_000, []stream.Command{stream.RewindTime{}}
+					now, commands = now-30_000, []stream.Command{stream.RepairClock{}}
 				}
 				cold.index++
 				e := entry(cold.index, now, commands...)
@@ -107,7 +107,7 @@ func TestRecentAppendsChangeNoResult(t *testing.T) {
 				}
 			}
 		}
-		if rewind := full.engine.Globals().Rewind; recalled < 500 || rewind.From == 0 {
+		if rewind := full.engine.Globals().ClockRepairs; recalled < 500 || rewind.From == 0 {
 			t.Errorf("seed %d: got %d appends in the memory and the rewind %+v, want more of both", seed, recalled, rewind)
 		}
 	}

@@ -258,13 +258,13 @@ func TestARewindSurvivesARestart(t *testing.T) {
 	r.propose(id, 1, 0, stream.Create{Name: "s", ContentType: "text/plain"})
 	r.propose(id, 2, 0, hello("s"))
 	r.now = 500_000
-	r.propose(id, 3, 2, stream.RewindTime{})
+	r.propose(id, 3, 2, stream.RepairClock{})
 	r.now = 1000
-	r.propose(id, 4, 2, stream.RewindTime{})
+	r.propose(id, 4, 2, stream.RepairClock{})
 	r.wantSessions()
 	r.reopen()
-	want := stream.Rewind{}.Then(1_000_000, 500_000).Then(500_000, 1000)
-	if got := r.engine.Globals().Rewind; got != want {
+	want := stream.ClockRepairs{}.Then(1_000_000, 500_000).Then(500_000, 1000)
+	if got := r.engine.Globals().ClockRepairs; got != want {
 		t.Fatalf("got %v, want %v", got, want)
 	}
 	if r.propose(id, 2, 2, hello("s")); r.tail("s") != 5 {

@@ -85,14 +85,14 @@ func (ts *temporaries) stage(b *storage.Batch) {
 }
 
 // isDue reports whether the current generation has lasted for its time.
-func isDue(g storage.Generations, rewind stream.Rewind, now stream.Time) bool {
+func isDue(g storage.Generations, rewind stream.ClockRepairs, now stream.Time) bool {
 	return g.Since != 0 && rewind.Adjust(g.Since, now).Add(stream.TemporaryProducerLifetime) <= now
 }
 
 // ageProducers executes stream.AgeProducers.
 func (t *transaction) ageProducers() {
 	ts := &t.temporaries
-	if !isDue(ts.Generations, t.globals.Rewind, t.globals.Now) {
+	if !isDue(ts.Generations, t.globals.ClockRepairs, t.globals.Now) {
 		return
 	}
 	ts.writeChanged(t.batch) // The ending generation must get its producers on all replicas, wherever they commit.
@@ -121,7 +121,7 @@ func (t *transaction) dropProducers(s *cachedStream) {
 // sweepTemporaries ends the current generation if it is due.
 func (m *Machine) sweepTemporaries(ctx context.Context, now stream.Time, submit func(context.Context, stream.Command) error) error {
 	g, err := m.engine.Generations()
-	if err != nil || !isDue(g, m.engine.Globals().Rewind, now) {
+	if err != nil || !isDue(g, m.engine.Globals().ClockRepairs, now) {
 		return err
 	}
 	return submit(ctx, stream.AgeProducers{})

@@ -162,8 +162,8 @@ func (t *transaction) execute(c stream.Command) (stream.Result, error) {
 	if c, ok := c.(stream.TierCommand); ok {
 		return t.tier.execute(t, t.globals.Now, c.Operation), nil
 	}
-	if _, ok := c.(stream.RewindTime); ok {
-		t.rewind()
+	if _, ok := c.(stream.RepairClock); ok {
+		t.repairClock()
 	}
 	if c, ok := c.(stream.Branch); ok {
 		t.branch(c)

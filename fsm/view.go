@@ -12,7 +12,7 @@ import (
 var _ stream.View = (*transaction)(nil)
 
 func (t *transaction) Stream(name stream.Name) *stream.State {
-	return t.globals.Rewind.AdjustState(t.streams.get(name).current, t.globals.Now)
+	return t.globals.ClockRepairs.AdjustState(t.streams.get(name).current, t.globals.Now)
 }
 
 func (t *transaction) Producer(incarnation uint64, id string) (stream.ProducerState, bool) {

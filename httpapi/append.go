@@ -39,7 +39,7 @@ type appendResult struct {
 	duplicates string  // Stream-Duplicate; "" without IDs
 }
 
-// performAppend appends to a stream (§5.2, §5.2.1, §5.3), for a single request and for a part of a shared one.
+// performAppend appends to a stream (§5.2, §5.2.1, §5.3), for a single request and for a part of a batched one.
 // docs/ARCHITECTURE.md describes the way of an append to the readers on all nodes.
 func (s *Server) performAppend(ctx context.Context, a *appendRequest) (r appendResult, err error) {
 	cmd := &a.cmd
@@ -230,7 +230,7 @@ func acceptEmptyBody(cmd *stream.Append) error {
 		return &stream.Rejection{Code: stream.EmptyBody}
 	}
 	if cmd.IsHeartbeat() && cmd.IfMatch != nil && cmd.If == nil {
-		cmd.If = &stream.Condition{} // Lower feature levels ignore this offset, so Write must evaluate it for them.
+		cmd.If = &stream.Precondition{} // Lower feature levels ignore this offset, so Write must evaluate it for them.
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func TestConsumeKeepsOrderRetriesAndResumes(t *testing.T) {
 	leader.Go(func() { // It ends the backoff after a failure.
 		for ; t.Context().Err() == nil; time.Sleep(100 * time.Millisecond) {
 			if s, ok := node.Subscription("mailer"); ok {
-				node.apply(true, subs.Wrap(subs.RunTimers{Number: s.Number}))
+				node.apply(true, subs.Wrap(subs.RunDeadlines{Number: s.Number}))
 			}
 		}
 	})

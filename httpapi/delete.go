@@ -131,7 +131,7 @@ const trimRemedy = "send the Stream-Next-Offset before which all data is removed
 //
 // The node resolves an index or a key to an offset before it submits the command. An offset names its incarnation, so
 // the command cannot remove data from a stream that is recreated in between.
-func (s *Server) trim(c *request.Context, name stream.Name, condition *stream.Condition) error {
+func (s *Server) trim(c *request.Context, name stream.Name, condition *stream.Precondition) error {
 	text, ok, err := header.Single(c.Request().Header, header.EarliestOffset)
 	if err != nil {
 		return err
@@ -145,7 +145,7 @@ func (s *Server) trim(c *request.Context, name stream.Name, condition *stream.Co
 	}
 	if to != nil && c.Request().Header[header.DeleteIfEmpty] != nil {
 		// The log checks that the stream still ends there, so an append that has arrived meanwhile survives.
-		atEnd := &stream.Condition{Match: stream.Tag{Kind: stream.OffsetTag, Tail: *to}}
+		atEnd := &stream.Precondition{Match: stream.Tag{Kind: stream.OffsetTag, Tail: *to}}
 		if condition != nil {
 			atEnd.Incarnation = condition.Incarnation
 		}
@@ -168,7 +168,7 @@ func (s *Server) trim(c *request.Context, name stream.Name, condition *stream.Co
 
 // checkDeleteIfEmpty returns an error unless Stream-Delete-If-Empty belongs to a trim. A command has only one tag, which
 // the delete needs for the end of the stream.
-func checkDeleteIfEmpty(h http.Header, condition *stream.Condition) error {
+func checkDeleteIfEmpty(h http.Header, condition *stream.Precondition) error {
 	value, _, err := header.Single(h, header.DeleteIfEmpty)
 	switch {
 	case err != nil:
@@ -177,7 +177,7 @@ func checkDeleteIfEmpty(h http.Header, condition *stream.Condition) error {
 		return problem.Invalid(header.DeleteIfEmpty, "is not true", "send true, or omit the header to keep the stream")
 	case h[header.EarliestOffset] == nil:
 		return problem.Invalid(header.EarliestOffset, "is missing", trimRemedy)
-	case condition != nil && *condition != stream.Condition{Incarnation: condition.Incarnation}:
+	case condition != nil && *condition != stream.Precondition{Incarnation: condition.Incarnation}:
 		return problem.Invalid(header.DeleteIfEmpty, "was sent with a condition other than Stream-Incarnation",
 			"to delete the stream only in a certain state, send DELETE with that condition")
 	}
@@ -185,7 +185,7 @@ func checkDeleteIfEmpty(h http.Header, condition *stream.Condition) error {
 }
 
 // trimOffset returns the first offset to keep, or nil if there is nothing to remove.
-func (s *Server) trimOffset(c *request.Context, name stream.Name, text string, condition *stream.Condition) (*stream.Offset, error) {
+func (s *Server) trimOffset(c *request.Context, name stream.Name, text string, condition *stream.Precondition) (*stream.Offset, error) {
 	switch kind, value, _ := strings.Cut(text, ":"); kind {
 	case "index":
 		index, ok := stream.ParseInteger(value)
@@ -218,7 +218,7 @@ func (s *Server) trimOffset(c *request.Context, name stream.Name, text string, c
 // refers to the incarnation of its key, which can be 0, or to that of the condition. Without both, it can be as old as the oldest
 // message, so it cannot trim across a restore.
 func (s *Server) offsetBefore(
-	c *request.Context, name stream.Name, index, incarnation uint64, condition *stream.Condition,
+	c *request.Context, name stream.Name, index, incarnation uint64, condition *stream.Precondition,
 ) (*stream.Offset, error) {
 	session := s.replica.NewSession(&c.Permit)
 	info, err := session.Info(c.Ctx(), name, condition) // A failed condition explains a wrong index.

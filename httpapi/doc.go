@@ -26,7 +26,7 @@
 //	routes.go       each route with its permissions and its bound; access.go computes the permissions
 //	alias.go        other paths of the same streams
 //	create.go       PUT; fork.go
-//	append.go       POST; append_shared.go and ticket.go for many streams; lease.go
+//	append.go       POST; append_batched.go and ticket.go for many streams; lease.go
 //	delete.go       DELETE and PATCH; policy.go for the lifetime, the retention and the labels
 //	read.go         GET; read_query.go, read_live.go, position.go, etag.go, compress.go, compress_shared.go
 //	read_shared.go  many live reads in one request

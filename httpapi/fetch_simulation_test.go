@@ -88,7 +88,7 @@ func (m *simulation) about(d time.Duration) time.Duration {
 func (m *simulation) run(d time.Duration) {
 	for end := m.now + d; m.now < end; m.now += simTick {
 		s, _ := m.n.Subscription("g")
-		if task, at := s.NextTask(); task == subs.TaskRunTimers && at <= stream.TimeOf(time.Now()) {
+		if task, at := s.NextTask(); task == subs.TaskRunDeadlines && at <= stream.TimeOf(time.Now()) {
 			m.pass(0)
 		}
 		for _, i := range m.Perm(len(m.workers)) {

@@ -233,7 +233,7 @@ func TestFetchOfAnExclusiveWorker(t *testing.T) {
 // pass lets time go by, and then runs the timers as the leader does.
 func (g *testGroup) pass(d time.Duration) {
 	time.Sleep(d)
-	g.n.apply(true, subs.Wrap(subs.RunTimers{Number: sequenceOf(g.T, g.n, "g")}))
+	g.n.apply(true, subs.Wrap(subs.RunDeadlines{Number: sequenceOf(g.T, g.n, "g")}))
 }
 
 func TestFetchBacksOffAcrossWorkers(t *testing.T) {

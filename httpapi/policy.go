@@ -17,7 +17,7 @@ func changesPolicy(h http.Header) bool {
 }
 
 // setPolicy responds to a PATCH that changes the lifetime or the retention.
-func (s *Server) setPolicy(c *request.Context, name stream.Name, condition *stream.Condition) error {
+func (s *Server) setPolicy(c *request.Context, name stream.Name, condition *stream.Precondition) error {
 	cmd, err := parseSetPolicy(c.Request().Header)
 	if err != nil {
 		return err
@@ -35,7 +35,7 @@ func (s *Server) setPolicy(c *request.Context, name stream.Name, condition *stre
 }
 
 // setLabels responds to a PATCH with Stream-Labels. The other changes need other permissions, so it refuses them.
-func (s *Server) setLabels(c *request.Context, name stream.Name, condition *stream.Condition) error {
+func (s *Server) setLabels(c *request.Context, name stream.Name, condition *stream.Precondition) error {
 	h := c.Request().Header
 	if changesPolicy(h) || len(h[header.Erase])+len(h[header.EarliestOffset]) > 0 {
 		return problem.Invalid(header.Labels, "was sent with a lifetime, a retention, Stream-Erase or Stream-Earliest-Offset",

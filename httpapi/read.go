@@ -39,7 +39,7 @@ type readRequest struct {
 	server    *Server
 	query     readQuery
 	tagging   tagging
-	condition *stream.Condition // nil if the request has none
+	condition *stream.Precondition // nil if the request has none
 	session   replica.Session
 }
 
@@ -146,7 +146,7 @@ func (r *readRequest) parse() error {
 		q.IsCached = r.tagging.isCached
 	}
 	if condition != nil {
-		q.Condition = readCondition(h, *condition, r.tagging)
+		q.Precondition = readCondition(h, *condition, r.tagging)
 	}
 	if r.session, err = r.NewSession(); err != nil {
 		return err

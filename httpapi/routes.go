@@ -48,7 +48,7 @@ func (s *Server) registerRoutes() {
 	s.route(streams, request.Route{Operation: request.Delete, Needs: needsDelete, Handle: s.delete, Audit: s.auditDelete},
 		http.MethodDelete)
 	s.route(streams, request.Route{Operation: request.Patch, Needs: needsPatch, Handle: s.patch, Audit: auditPatch}, http.MethodPatch)
-	s.route(pathAppends, request.Route{Operation: request.Shared, Needs: needsAnyAppend, Handle: s.appendShared}, post)
+	s.route(pathAppends, request.Route{Operation: request.Shared, Needs: needsAnyAppend, Handle: s.appendBatched}, post)
 
 	f := &folders.API{Replica: s.replica, Readers: s.readers, Subscriptions: s.cfg.Subscriptions, Secret: s.cfg.ListingSecret,
 		Now: s.cfg.Now, EraseStatus: func(ctx context.Context, id uint64) (any, error) { return s.eraseStatus(ctx, id) }}

@@ -200,7 +200,7 @@ func TestEachIncarnationOfAStreamIsAValidCondition(t *testing.T) {
 }
 
 func TestAnAliasIsNoConditionBelowItsLevel(t *testing.T) {
-	_, s, _, after := restoredNumbers(t, stream.AliasConditionFeatureLevel-1)
+	_, s, _, after := restoredNumbers(t, stream.AliasPreconditionFeatureLevel-1)
 	for method, body := range map[string]string{"POST": "8", "PUT": "", "DELETE": ""} {
 		do(s, method, base+"s", body, "Content-Type", "application/json", "Stream-Incarnation", after).want(t, 412)
 	}

@@ -36,7 +36,7 @@ import (
 var commands = []stream.Command{
 	stream.Create{}, stream.Append{}, stream.Delete{}, stream.Touch{}, stream.Expire{}, stream.OpenSession{},
 	stream.ChecksumRange{}, stream.SubscriptionCommand{}, stream.Trim{}, stream.Erase{}, stream.RenewLease{},
-	stream.ExpireLease{}, stream.Probe{}, stream.Compact{}, stream.TierCommand{}, stream.RewindTime{}, stream.ContinueErase{},
+	stream.ExpireLease{}, stream.Probe{}, stream.Compact{}, stream.TierCommand{}, stream.RepairClock{}, stream.ContinueErase{},
 	stream.Branch{}, stream.ContinueNumbering{}, stream.SetPolicy{}, stream.Purge{}, stream.AdvancePurge{},
 	stream.ClearUnreadable{}, stream.SetLabels{}, stream.BlockFolder{}, stream.UnblockFolder{},
 	stream.AgeProducers{}, stream.DropProducers{},

@@ -27,8 +27,8 @@ func (n *Node) RepairTime(ctx context.Context) (time.Duration, error) {
 	if err := n.Cluster.WaitCurrent(ctx); err != nil {
 		return 0, err
 	}
-	before := n.Engine.Globals().Rewind
-	result, err := n.Cluster.Submit(ctx, stream.RewindTime{})
+	before := n.Engine.Globals().ClockRepairs
+	result, err := n.Cluster.Submit(ctx, stream.RepairClock{})
 	switch {
 	case err != nil:
 		return 0, err
@@ -38,7 +38,7 @@ func (n *Node) RepairTime(ctx context.Context) (time.Duration, error) {
 	if err := n.Cluster.WaitCurrent(ctx); err != nil {
 		return 0, err
 	}
-	if r := n.Engine.Globals().Rewind; r != before {
+	if r := n.Engine.Globals().ClockRepairs; r != before {
 		return time.Duration(r.From-r.To) * time.Millisecond, nil
 	}
 	return 0, nil
@@ -63,7 +63,7 @@ func (n *Node) logTimeAhead() time.Duration {
 }
 
 func (n *Node) logTimeRewound() time.Duration {
-	r := n.Engine.Globals().Rewind
+	r := n.Engine.Globals().ClockRepairs
 	if stream.TimeOf(n.agreedNow()) > r.To.Add(rewindReportTime) {
 		return 0
 	}

@@ -19,9 +19,9 @@ type Globals struct {
 	LastAllocated uint64      // last assigned number of an incarnation, a session or a subscription
 	Stored        uint64      // size of the data of all streams
 
-	Census Census        // the state that Usage includes
-	Usage  stream.Usage  // number of streams, and size of all state
-	Rewind stream.Rewind // steps back of Now; they are stored only after the census has started
+	Census       Census              // the state that Usage includes
+	Usage        stream.Usage        // number of streams, and size of all state
+	ClockRepairs stream.ClockRepairs // steps back of Now; they are stored only after the census has started
 
 	Numbering Numbering // of the streams from before stream.PositionsFeatureLevel
 
@@ -36,13 +36,13 @@ const (
 	// unnumberedVersion has no Numbering. A database keeps it until its first entry of
 	// stream.PositionsFeatureLevel.
 	unnumberedVersion = 2
-	// uncountedVersion has no Census, Usage and Rewind. A database keeps this version until its census starts,
+	// uncountedVersion has no Census, Usage and ClockRepairs. A database keeps this version until its census starts,
 	// so that it remains equal to the replicas of older programs.
 	uncountedVersion = 1
 
 	globalsLen = 1 + 5*8
-	// countedGlobalsLen adds Usage and the steps of Rewind. Numbering and Census.next follow.
-	countedGlobalsLen = globalsLen + 2*8 + (1+stream.EarlierRewinds)*2*8
+	// countedGlobalsLen adds Usage and the steps of ClockRepairs. Numbering and Census.next follow.
+	countedGlobalsLen = globalsLen + 2*8 + (1+stream.EarlierClockRepairs)*2*8
 )
 
 func (g Globals) appendTo(b []byte) []byte {
@@ -55,8 +55,8 @@ func (g Globals) appendTo(b []byte) []byte {
 	}
 	b = appendNumbers(append(b, version), g.Applied, g.Term, uint64(g.Now), g.LastAllocated, g.Stored)
 	if g.Census.isStarted {
-		b = appendNumbers(b, g.Usage.Count, g.Usage.Bytes, uint64(g.Rewind.From), uint64(g.Rewind.To))
-		for _, s := range g.Rewind.Earlier {
+		b = appendNumbers(b, g.Usage.Count, g.Usage.Bytes, uint64(g.ClockRepairs.From), uint64(g.ClockRepairs.To))
+		for _, s := range g.ClockRepairs.Earlier {
 			b = appendNumbers(b, uint64(s.From), uint64(s.To))
 		}
 		if g.Numbering.IsStarted {
@@ -107,9 +107,9 @@ func parseGlobals(b []byte) (Globals, error) {
 		return g, nil
 	}
 	g.Usage = stream.Usage{Count: next(), Bytes: next()}
-	g.Rewind = stream.Rewind{From: stream.Time(next()), To: stream.Time(next())}
-	for i := range g.Rewind.Earlier {
-		g.Rewind.Earlier[i] = stream.RewindStep{From: stream.Time(next()), To: stream.Time(next())}
+	g.ClockRepairs = stream.ClockRepairs{From: stream.Time(next()), To: stream.Time(next())}
+	for i := range g.ClockRepairs.Earlier {
+		g.ClockRepairs.Earlier[i] = stream.ClockRepair{From: stream.Time(next()), To: stream.Time(next())}
 	}
 	if b[0] > unnumberedVersion {
 		var err error

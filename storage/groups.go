@@ -10,8 +10,8 @@ import (
 
 // The tables of a consumer group. Their keys follow the last possible entry of its queue.
 const (
-	groupWorkers = 1 + iota // name: the encoded worker
-	groupTimers             // time kind name: no value
+	groupWorkers   = 1 + iota // name: the encoded worker
+	groupDeadlines            // time kind name: no value
 	// name: the last error of a stream. The text can contain user data. As a key of its own, it leaves a tombstone, which an erase finds.
 	groupErrors
 )
@@ -30,11 +30,11 @@ func (b *Batch) PutLinkError(number uint64, name stream.Name, text string) {
 	b.putOrDelete(text != "", append(appendGroupKey(b.key[:0], number, groupErrors), name...), []byte(text))
 }
 
-// MoveTimer moves an entry in the time index of a subscription. The time 0 means no entry.
-func (b *Batch) MoveTimer(number uint64, kind byte, name string, from, to stream.Time) {
+// MoveDeadline moves an entry in the time index of a subscription. The time 0 means no entry.
+func (b *Batch) MoveDeadline(number uint64, kind byte, name string, from, to stream.Time) {
 	for _, at := range [...]stream.Time{from, to} {
 		if at != 0 && from != to {
-			key := appendNumbers(appendGroupKey(b.key[:0], number, groupTimers), uint64(at))
+			key := appendNumbers(appendGroupKey(b.key[:0], number, groupDeadlines), uint64(at))
 			b.putOrDelete(at == to, append(append(key, kind), name...), nil)
 		}
 	}
@@ -55,14 +55,14 @@ func (e *Engine) EachLinkError(number uint64, fn func(name stream.Name, text str
 	return e.eachOfGroup(number, groupErrors, nil, func(key, v []byte) (bool, error) { return fn(stream.Name(key), string(v)), nil })
 }
 
-// EachTimer calls fn with the timers of a subscription from a place in the index on, in order, until fn returns false.
-func (e *Engine) EachTimer(
+// EachDeadline calls fn with the deadlines of a subscription from a place in the index on, in order, until fn returns false.
+func (e *Engine) EachDeadline(
 	number uint64, from stream.Time, fromKind byte, fromName string, fn func(at stream.Time, kind byte, name string) bool,
 ) error {
 	first := append(append(appendNumbers(nil, uint64(from)), fromKind), fromName...)
-	return e.eachOfGroup(number, groupTimers, first, func(key, _ []byte) (bool, error) {
+	return e.eachOfGroup(number, groupDeadlines, first, func(key, _ []byte) (bool, error) {
 		if len(key) <= 9 {
-			return false, fmt.Errorf("%w: timer key %x is too short", ErrCorrupt, key)
+			return false, fmt.Errorf("%w: deadline key %x is too short", ErrCorrupt, key)
 		}
 		return fn(stream.Time(binary.BigEndian.Uint64(key)), key[8], string(key[9:])), nil
 	})

@@ -90,7 +90,7 @@ type BlockChange struct {
 type BlockView interface {
 	// HasBlocks reports whether any folder has a block.
 	HasBlocks() bool
-	// Block returns the block of a folder. Rewind.Adjust has been applied to its start.
+	// Block returns the block of a folder. ClockRepairs.Adjust has been applied to its start.
 	Block(folder Digest) Block
 	// BlockCount returns the number of blocks of a client.
 	BlockCount(client Digest) uint64

@@ -119,7 +119,7 @@ func (i *Info) HasIncarnation(n uint64) bool {
 // CheckIndex rejects an index if a Branch can have changed the messages before it since Position.Incarnation. The index
 // lies in the append that begins at pos, and isInside means that it is not the first one of this append.
 func (s *State) CheckIndex(p Position, pos uint64, isInside bool) *Rejection {
-	if p.Incarnation < s.Incarnation { // The client has sent none, or its condition is false.
+	if p.Incarnation < s.Incarnation { // The client has sent none, or its precondition is false.
 		return nil
 	}
 	for _, a := range s.Aliases {

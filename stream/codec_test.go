@@ -87,25 +87,25 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 		"age-producers":     AgeProducers{},
 		"drop-producers":    DropProducers{"a", []string{"temp~0123456789abcdef", "temp~0123456789abcdeg"}},
 		"probe":             Probe{},
-		"rewind time":       RewindTime{},
+		"rewind time":       RepairClock{},
 
 		"create-labels": Create{Name: "a", Labels: "a=1\xffb=é"},
-		"append-labels": Append{Name: "a", Close: true, Labels: "a=", If: &Condition{Incarnation: 7}},
-		"set-labels":    SetLabels{Name: "a", Labels: "a=1", If: &Condition{Incarnation: 7}},
+		"append-labels": Append{Name: "a", Close: true, Labels: "a=", If: &Precondition{Incarnation: 7}},
+		"set-labels":    SetLabels{Name: "a", Labels: "a=1", If: &Precondition{Incarnation: 7}},
 
-		"append-ids": Append{Name: "a", IDs: []MessageID{{IDDigest{1}, 2}, {IDDigest{3}, 4}}, If: &Condition{Incarnation: 7}},
+		"append-ids": Append{Name: "a", IDs: []MessageID{{IDDigest{1}, 2}, {IDDigest{3}, 4}}, If: &Precondition{Incarnation: 7}},
 
-		"append-lifetime": Append{Name: "a", Create: &Policy{}, Lifetime: new(ttl(t, 60)), If: &Condition{NoneMatch: Tag{Kind: AnyTag}}},
+		"append-lifetime": Append{Name: "a", Create: &Policy{}, Lifetime: new(ttl(t, 60)), If: &Precondition{NoneMatch: Tag{Kind: AnyTag}}},
 
 		"create-reason": Create{Name: "a", Closed: true, CloseReason: ClosedByLease},
-		"append-reason": Append{Name: "a", Close: true, CloseReason: ClosedByLease, Labels: "a=", If: &Condition{Incarnation: 7}},
+		"append-reason": Append{Name: "a", Close: true, CloseReason: ClosedByLease, Labels: "a=", If: &Precondition{Incarnation: 7}},
 
-		"create-if":     Create{Name: "a", If: &Condition{NoneMatch: Tag{Kind: AnyTag}}},
-		"append-if":     Append{Name: "a", Close: true, IfMatch: &sampleOffset, If: &Condition{Incarnation: 7}},
-		"delete-if":     Delete{Name: "a", If: &Condition{Match: Tag{Kind: OffsetTag, Tail: sampleOffset}}},
-		"trim-if":       Trim{Name: "a", To: &sampleOffset, If: &Condition{Match: Tag{EntityTag, sampleOffset, 5, true, 0}}},
-		"erase-if":      Erase{Name: "a", If: &Condition{Incarnation: 300}},
-		"set-policy-if": SetPolicy{Name: "a", Parts: PartLifetime, If: &Condition{Match: Tag{Kind: AnyTag}}},
+		"create-if":     Create{Name: "a", If: &Precondition{NoneMatch: Tag{Kind: AnyTag}}},
+		"append-if":     Append{Name: "a", Close: true, IfMatch: &sampleOffset, If: &Precondition{Incarnation: 7}},
+		"delete-if":     Delete{Name: "a", If: &Precondition{Match: Tag{Kind: OffsetTag, Tail: sampleOffset}}},
+		"trim-if":       Trim{Name: "a", To: &sampleOffset, If: &Precondition{Match: Tag{EntityTag, sampleOffset, 5, true, 0}}},
+		"erase-if":      Erase{Name: "a", If: &Precondition{Incarnation: 300}},
+		"set-policy-if": SetPolicy{Name: "a", Parts: PartLifetime, If: &Precondition{Match: Tag{Kind: AnyTag}}},
 
 		"create-bare": Create{Name: "a"},
 		"create-full": Create{Name: "a/b", ContentType: "text/plain", Policy: Policy{Lifetime: ttl(t, 3600)}, Closed: true,

@@ -39,7 +39,7 @@ type Create struct {
 
 	Defaults Policy // of the rule for the name; a new stream gets the values that it lacks
 
-	If *Condition // nil for none
+	If *Precondition // nil for none
 }
 
 // Fork names the source of a fork and the fork point (§4.2).
@@ -76,7 +76,7 @@ type Append struct {
 	Labels      Labels        // a change; it applies only if the append is accepted and is no repetition
 	Create      *Policy       // If it is set, a first append creates a missing stream with these Defaults.
 	Lifetime    *Lifetime     // of the stream that the append creates, as in a Create; nil for none
-	If          *Condition    // nil for none; unlike IfMatch, it needs ConditionsFeatureLevel
+	If          *Precondition // nil for none; unlike IfMatch, it needs PreconditionsFeatureLevel
 }
 
 // Delete deletes a stream (§5.4).
@@ -84,7 +84,7 @@ type Append struct {
 // Bound: one removal.
 type Delete struct {
 	Name Name
-	If   *Condition // nil for none
+	If   *Precondition // nil for none
 }
 
 // Touch renews the TTL of a stream after a read (§5.1).
@@ -126,8 +126,8 @@ type SubscriptionCommand struct{ Encoded []byte }
 // keys for each freed range, and writes the records at its ends again.
 type Trim struct {
 	Name Name
-	To   *Offset    // nil to apply the retention only
-	If   *Condition // nil for none
+	To   *Offset       // nil to apply the retention only
+	If   *Precondition // nil for none
 }
 
 // Erase removes the data of a soft-deleted stream although forks inherit it.
@@ -135,7 +135,7 @@ type Trim struct {
 // Bound: one state, as many keys as the removal of one stream, and one ContinueErase.
 type Erase struct {
 	Name Name
-	If   *Condition // of the deleted stream; nil for none
+	If   *Precondition // of the deleted stream; nil for none
 }
 
 // RenewLease renews the writer lease of a stream for an append that a node has rejected because of a
@@ -207,7 +207,7 @@ const (
 	kindCompact
 	kindTier
 	kindRecall // a TierCommand that adds data
-	kindRewindTime
+	kindRepairClock
 	kindContinueErase
 	kindBranch
 	kindContinueNumbering
@@ -228,7 +228,7 @@ const (
 func (k commandKind) addsData() bool {
 	switch k {
 	case kindDelete, kindTouch, kindExpire, kindOpenSession, kindChecksumRange, kindTrim, kindErase, kindRenewLease,
-		kindTier, kindRewindTime, kindSetPolicy, kindContinueErase, kindPurge, kindAdvancePurge, kindClearUnreadable,
+		kindTier, kindRepairClock, kindSetPolicy, kindContinueErase, kindPurge, kindAdvancePurge, kindClearUnreadable,
 		kindBlockFolder, kindUnblockFolder, kindAgeProducers, kindDropProducers:
 		return false
 	}

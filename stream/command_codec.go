@@ -29,8 +29,8 @@ const (
 // the same encoding.
 func AppendCommand(b []byte, c Command) []byte {
 	b = appendFields(b, c)
-	if condition := ConditionOf(c); condition != nil {
-		b = appendCondition(b, condition)
+	if precondition := PreconditionOf(c); precondition != nil {
+		b = appendPrecondition(b, precondition)
 	}
 	return b
 }
@@ -46,7 +46,7 @@ func appendFields(b []byte, c Command) []byte {
 		return appendOwnLifetime(appendMessageIDs(b, c.IDs), c.Lifetime)
 	case SetLabels:
 		return appendLabels(b, c.Labels)
-	case Delete, Touch, Expire, OpenSession, Erase, RenewLease, Probe, RewindTime, ContinueErase, ContinueNumbering:
+	case Delete, Touch, Expire, OpenSession, Erase, RenewLease, Probe, RepairClock, ContinueErase, ContinueNumbering:
 		return b
 	case SetPolicy:
 		return appendPolicy(append(b, byte(c.Parts)), c.Policy)
@@ -147,15 +147,15 @@ func decodeCommand(d decoder) (Command, error) {
 		c = d.dropProducers(name)
 	case kindProbe:
 		c = Probe{}
-	case kindRewindTime:
-		c = RewindTime{}
+	case kindRepairClock:
+		c = RepairClock{}
 	default:
 		return nil, fmt.Errorf("stream: this version of mainstem does not support command kind %d; "+
 			"start the version that wrote it, or upgrade this node", k)
 	}
 	if d.hasTag(tagCondition) {
-		condition := d.condition()
-		if c = WithCondition(c, &condition); c == nil {
+		precondition := d.precondition()
+		if c = WithPrecondition(c, &precondition); c == nil {
 			d.fail()
 		}
 	}

@@ -167,7 +167,7 @@ func Decide(v View, now Time, cmd Command, c *Change) Result {
 	case Probe, ContinueErase, ContinueNumbering: // change no stream
 	case OpenSession:
 		out = d.openSession()
-	case ChecksumRange, RewindTime, Branch, AgeProducers: // change no stream; package fsm handles them
+	case ChecksumRange, RepairClock, Branch, AgeProducers: // change no stream; package fsm handles them
 	default:
 		panic(fmt.Sprintf("stream: no rule for %T", cmd))
 	}

@@ -89,7 +89,7 @@ func (d *decision) appendTo(c Append, s *State) (_ Outcome, rej *Rejection) {
 	return d.accept(c, next, isNewProducer), nil
 }
 
-// CheckExpectations evaluates the conditions and the Stream-Seq of an append.
+// CheckExpectations evaluates the preconditions and the Stream-Seq of an append.
 func (c *Append) CheckExpectations(s *State) *Rejection {
 	switch rej := c.If.checkState(s); {
 	case rej != nil:

@@ -119,10 +119,10 @@ func (c *Create) enableCompaction(s *State) *Rejection {
 
 func (d *decision) createOutcome(s *State, isNew bool) Outcome {
 	out := Outcome{Next: s.Tail(), NextIndex: s.NextIndex, Closed: s.Closed, Created: isNew, ContentType: s.ContentType}
-	if d.view.FeatureLevel() >= ConditionsFeatureLevel {
+	if d.view.FeatureLevel() >= PreconditionsFeatureLevel {
 		out.Incarnation = s.Incarnation
 	}
-	if d.view.FeatureLevel() >= AliasConditionFeatureLevel {
+	if d.view.FeatureLevel() >= AliasPreconditionFeatureLevel {
 		out.Incarnation = max(s.Incarnation, out.Next.Incarnation) // Info.NewestIncarnation
 	}
 	return out

@@ -61,9 +61,9 @@ func (d *decision) heartbeat(c Append, s State) (out Outcome, rej *Rejection) {
 	return Outcome{Next: s.Tail(), NextIndex: s.NextIndex}, nil
 }
 
-// checkHeartbeatTags rejects a heartbeat with a false condition.
+// checkHeartbeatTags rejects a heartbeat with a false precondition.
 func (d *decision) checkHeartbeatTags(c *Append, s *State) *Rejection {
-	if d.view.FeatureLevel() >= ConditionsFeatureLevel {
+	if d.view.FeatureLevel() >= PreconditionsFeatureLevel {
 		if rej := c.checkHeartbeatOffset(s); rej != nil {
 			return rej
 		}

@@ -10,7 +10,7 @@ type SetPolicy struct {
 	Name   Name
 	Parts  PolicyParts // The other parts of Policy are ignored.
 	Policy Policy
-	If     *Condition // nil for none
+	If     *Precondition // nil for none
 }
 
 // PolicyParts is a set of parts of a Policy.

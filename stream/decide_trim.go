@@ -29,7 +29,7 @@ func (d *decision) trim(c Trim) (Outcome, *Rejection) {
 		d.freeAndClear(&next)
 	}
 	d.dropForgottenIDs(&next)
-	if !next.EqualExceptEnd(s) || s.IDs != nil { // A Rewind can have postponed the expiry of the IDs.
+	if !next.EqualExceptEnd(s) || s.IDs != nil { // A ClockRepairs can have postponed the expiry of the IDs.
 		d.put(c.Name, next)
 	}
 	d.releaseTrimmedPin(&next)
@@ -105,7 +105,7 @@ func (d *decision) firstUnexpired(s *State) uint64 {
 func FirstAppendAt(v View, s *State, at Time) uint64 { return (&decision{view: v}).firstAfter(s, at-1) }
 
 // firstAfter returns the start of the first append that was written after at. It uses a binary
-// search. If the times decrease because of a Rewind, the result can be too low, but not too high.
+// search. If the times decrease because of a clock repair, the result can be too low, but not too high.
 func (d *decision) firstAfter(s *State, at Time) uint64 {
 	low, high := s.Earliest, s.End
 	if low < high { // usually, the first append is new enough

@@ -55,7 +55,7 @@ type IDTables struct {
 
 // IDView is the part of View that deduplication needs.
 type IDView interface {
-	// FindID returns a record, which can have expired. Rewind.Adjust has been applied to its time.
+	// FindID returns a record, which can have expired. ClockRepairs.Adjust has been applied to its time.
 	FindID(IDKey) (IDRecord, bool)
 	// FeatureLevel returns the feature level of the envelope of the current command. A rule that has
 	// changed gives the results of the versions with this level.
@@ -167,8 +167,8 @@ func (d *decision) dropForgottenIDs(s *State) {
 	}
 }
 
-// adjusted returns the tables with the times that apply after a Rewind.
-func (t IDTables) adjusted(r Rewind, now Time) *IDTables {
+// adjusted returns the tables with the times that apply after a clock repair.
+func (t IDTables) adjusted(r ClockRepairs, now Time) *IDTables {
 	for _, record := range []*IDRecord{&t.OpenFirst, &t.SealedLast} {
 		if record.exists() {
 			record.At = max(r.Adjust(record.At, now), 1)

@@ -44,7 +44,7 @@ func checkCommand(b []byte, level byte, checkSubscription func(encoded []byte) e
 		return levelError(required, level)
 	}
 	switch c := c.(type) {
-	case OpenSession, ChecksumRange, Probe, RewindTime, ContinueErase, ContinueNumbering, Purge, AdvancePurge, UnblockFolder,
+	case OpenSession, ChecksumRange, Probe, RepairClock, ContinueErase, ContinueNumbering, Purge, AdvancePurge, UnblockFolder,
 		AgeProducers:
 		return nil
 	case BlockFolder:
@@ -135,8 +135,8 @@ func checkAppend(b []byte, level byte) error {
 		required, inRange = max(required, AppendLifetimeFeatureLevel), inRange && Policy{Lifetime: *l}.isInRange()
 	}
 	if d.hasTag(tagCondition) {
-		d.condition()
-		required = max(required, ConditionsFeatureLevel)
+		d.precondition()
+		required = max(required, PreconditionsFeatureLevel)
 	}
 	if err := d.done(); err != nil {
 		return err

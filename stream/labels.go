@@ -186,7 +186,7 @@ func (d *decoder) labels() Labels {
 type SetLabels struct {
 	Name   Name
 	Labels Labels
-	If     *Condition // nil for none
+	If     *Precondition // nil for none
 }
 
 func (SetLabels) kind() commandKind  { return kindSetLabels }

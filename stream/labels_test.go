@@ -62,7 +62,7 @@ func TestCommandsWithLabelsNeedTheirLevelAndAValidForm(t *testing.T) {
 		return []Command{Create{Name: "a", Labels: l}, Append{Name: "a", Close: true, Labels: l}, SetLabels{Name: "a", Labels: l}}
 	}
 	for _, c := range commands("a=1") {
-		for _, c := range []Command{c, WithCondition(c, &Condition{Incarnation: 1})} {
+		for _, c := range []Command{c, WithPrecondition(c, &Precondition{Incarnation: 1})} {
 			e := envelopeOf(c)
 			if level, err := EnvelopeFeatureLevel(e), CheckEnvelope(e, anyControl); level != LabelsFeatureLevel || err != nil {
 				t.Errorf("%+v: got level %d and %v", c, level, err)

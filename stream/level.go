@@ -35,8 +35,8 @@ const (
 	BoundsFeatureLevel = 5
 	// PositionsFeatureLevel added numbers of messages, checkpoints, packed bodies and rules for new streams.
 	PositionsFeatureLevel = 6
-	// ConditionsFeatureLevel added the conditions of commands and heartbeats.
-	ConditionsFeatureLevel = 7
+	// PreconditionsFeatureLevel added the preconditions of commands and heartbeats.
+	PreconditionsFeatureLevel = 7
 	// ClearingFeatureLevel added the removal of all data that no reader can reach: trimmed appends that share a record or an
 	// extent with a retained one, and the data of a soft-deleted stream that no fork inherits.
 	ClearingFeatureLevel = 7
@@ -81,8 +81,8 @@ const (
 	trimmedIDsFeatureLevel = 14
 	// sharedTrimsFeatureLevel lets an age limit wait for a stream's turn; see decision.ageTrimTime.
 	sharedTrimsFeatureLevel = 14
-	// AliasConditionFeatureLevel accepts an alias as Condition.Incarnation, so that clients can get Info.NewestIncarnation.
-	AliasConditionFeatureLevel = 14
+	// AliasPreconditionFeatureLevel accepts an alias as Precondition.Incarnation, so that clients can get Info.NewestIncarnation.
+	AliasPreconditionFeatureLevel = 14
 	// CloseWillFeatureLevel records whether a failed stream ends with the will of its writer.
 	CloseWillFeatureLevel = 14
 	// TimersFeatureLevel makes a chosen retry delay a wait, and added pattern lists, and rewinds and skips of a folder.
@@ -124,13 +124,13 @@ var subscriptionLevels = [256]byte{
 
 // RequiredFeatureLevel returns the feature level that a node needs to apply a command.
 func RequiredFeatureLevel(c Command) byte {
-	if ConditionOf(c) != nil {
-		return max(fieldsFeatureLevel(c), ConditionsFeatureLevel)
+	if PreconditionOf(c) != nil {
+		return max(fieldsFeatureLevel(c), PreconditionsFeatureLevel)
 	}
 	return fieldsFeatureLevel(c)
 }
 
-// fieldsFeatureLevel is RequiredFeatureLevel for a command without its condition.
+// fieldsFeatureLevel is RequiredFeatureLevel for a command without its precondition.
 func fieldsFeatureLevel(c Command) byte {
 	switch c := c.(type) {
 	case ContinueErase, Branch:
@@ -146,7 +146,7 @@ func fieldsFeatureLevel(c Command) byte {
 		return ClearingFeatureLevel
 	case Compact:
 		return compactionFeatureLevel
-	case RewindTime:
+	case RepairClock:
 		return BoundsFeatureLevel
 	case SubscriptionCommand:
 		if len(c.Encoded) > 0 && subscriptionLevels[c.Encoded[0]] != 0 {

@@ -7,7 +7,7 @@ import (
 )
 
 // Time is the time of the replicated log in milliseconds since 1970. The leader adds it to each
-// batch. Only RewindTime decreases it.
+// batch. Only RepairClock decreases it.
 type Time int64
 
 // TimeOf converts t to a Time.

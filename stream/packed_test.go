@@ -76,7 +76,7 @@ func TestPackedCreationNeedsItsFeatureLevel(t *testing.T) {
 	fork := &Fork{Source: "b", SubOffset: PackedBytesMin, Loaded: &LoadedBytes{At: Offset{Incarnation: 1, Pos: 2}, Data: large}}
 	for name, plain := range map[string]Create{
 		"body": {Name: "a", ContentType: "text/plain", Body: Payload{Data: large}, Checkpoint: "c", Closed: true,
-			CloseReason: ClosedByLease, If: &Condition{Incarnation: 1}},
+			CloseReason: ClosedByLease, If: &Precondition{Incarnation: 1}},
 		"copy": {Name: "a", Fork: fork, Body: Payload{Data: []byte("small"), Raw: true}},
 		"both": {Name: "a", Fork: fork, Body: Payload{Data: large, Raw: true}},
 	} {

@@ -46,7 +46,7 @@ type PurgeState struct {
 }
 
 // Marks reports whether an object must leave the store for the purge. now is the time of the log.
-func (p PurgeState) Marks(o Object, r Rewind, now Time) bool {
+func (p PurgeState) Marks(o Object, r ClockRepairs, now Time) bool {
 	return o.RecordedIndex <= p.MarkedIndex && o.UsedBytes < o.DataBytes &&
 		r.Adjust(o.ShrunkAt, now) <= r.Adjust(p.MarkedAt, now)
 }

@@ -50,8 +50,8 @@ const (
 	EraseUnfinished    // copies of the erased data remain; see ContinueErase
 	TooManyCheckpoints // see checkpointsMax
 	NoNumbers          // see State.Unnumbered
-	ConditionFailed    // see Condition
-	Replaced           // the stream is not the one in Condition.Incarnation
+	ConditionFailed    // see Precondition
+	Replaced           // the stream is not the one in Precondition.Incarnation
 	FolderBlocked      // see BlockFolder and Rejection.BlockOf
 	TooManyBlocks      // see BlockFolder.BlocksMax
 	codeEnd

@@ -6,7 +6,7 @@ import "encoding/binary"
 type Outcome struct {
 	Next               Offset // tail after the command
 	NextIndex          Index  // after Create and Append: the number of the next message
-	Incarnation        uint64 // after Create, from ConditionsFeatureLevel on
+	Incarnation        uint64 // after Create, from PreconditionsFeatureLevel on
 	Closed             bool
 	Created            bool   // the command created the stream
 	Duplicate          bool   // the command was executed before

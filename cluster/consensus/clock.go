@@ -96,7 +96,7 @@ func (c *clock) read() clocks {
 	slices.SortFunc(all, time.Time.Compare)
 	median := all[(len(all)-1)/2]
 	if later := all[len(all)/2]; later.Sub(median) > clockTolerance {
-		limit := time.UnixMilli(int64(c.logTime())).Add(-stream.RewindMin)
+		limit := time.UnixMilli(int64(c.logTime())).Add(-stream.ClockRepairMin)
 		if median.Before(limit) && !later.Before(limit) {
 			median = later
 		}

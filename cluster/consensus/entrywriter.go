@@ -227,7 +227,7 @@ func (w *entryWriter) agreedTime(envelopes [][]byte) (stream.Time, error) {
 	if len(c.sorted) == 1 && !w.node.single.Load() && !w.node.isOnlyVoter() {
 		return 0, peer.NoEffect(errClockUnconfirmed)
 	}
-	if plain := c.withoutLog(); !plain.median.Equal(c.median) && slices.ContainsFunc(envelopes, stream.EnvelopeRewinds) {
+	if plain := c.withoutLog(); !plain.median.Equal(c.median) && slices.ContainsFunc(envelopes, stream.EnvelopeRepairsClock) {
 		c = plain
 	}
 	at := c.agreed()
@@ -238,7 +238,7 @@ func (w *entryWriter) agreedTime(envelopes [][]byte) (stream.Time, error) {
 	return stream.TimeOf(at), nil
 }
 
-func isAhead(logTime, at stream.Time) bool { return at.Add(stream.RewindMin) < logTime }
+func isAhead(logTime, at stream.Time) bool { return at.Add(stream.ClockRepairMin) < logTime }
 
 // rewindIfAhead sets the time of the log back to at, if it is ahead of the clocks of most members.
 // This happens before the next entry, whose streams could otherwise expire at once.
@@ -248,17 +248,17 @@ func (w *entryWriter) rewindIfAhead(at stream.Time) error {
 		return nil
 	}
 	ahead := time.UnixMilli(int64(logTime)).Sub(time.UnixMilli(int64(at)))
-	behind := w.clock.read().countUpTo(time.UnixMilli(int64(logTime)).Add(-stream.RewindMin))
+	behind := w.clock.read().countUpTo(time.UnixMilli(int64(logTime)).Add(-stream.ClockRepairMin))
 	servers := w.node.servers()
 	counted := len(slices.DeleteFunc(slices.Clone(servers), isReadReplica))
-	if behind <= counted/2 || w.membership.Level() < stream.RequiredFeatureLevel(stream.RewindTime{}) {
+	if behind <= counted/2 || w.membership.Level() < stream.RequiredFeatureLevel(stream.RepairClock{}) {
 		if w.warnings.Allow("log") {
 			w.log.Warn("the time of the log is ahead of the clocks, so that streams expire early or late; "+
 				"see docs/runbooks/ClockSkew.md", "ahead", ahead)
 		}
 		return nil
 	}
-	if err := w.apply(stream.AppendToEnvelope(stream.NewEnvelope(nil), stream.RewindTime{}), at).Error(); err != nil {
+	if err := w.apply(stream.AppendToEnvelope(stream.NewEnvelope(nil), stream.RepairClock{}), at).Error(); err != nil {
 		return peer.NoEffect(errors.New("set the time of the log back: " + err.Error()))
 	}
 	w.log.Warn("the time of the log was ahead of the clocks and was set back; streams may have expired early; "+

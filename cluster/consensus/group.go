@@ -254,7 +254,7 @@ func (g *Group) ForgetClock(id string) {
 // is the time of this node while no other clock is known.
 func (g *Group) AgreedTime() time.Time { return g.clock.read().agreed() }
 
-// RepairedTime returns the time to which stream.RewindTime would set the log back. Unlike AgreedTime, it
+// RepairedTime returns the time to which stream.RepairClock would set the log back. Unlike AgreedTime, it
 // does not depend on the time of the log.
 func (g *Group) RepairedTime() time.Time { return g.clock.read().withoutLog().agreed() }
 

@@ -64,8 +64,8 @@ func (m *Memory) Lacks(err error) bool {
 // GiveUp prevents that the current step runs again.
 func (m *Memory) GiveUp() { m.wanted = 0 }
 
-// Rewind begins a new chunk in place of an earlier one. It keeps the memory for which the read has waited.
-func (m *Memory) Rewind() {
+// Restart begins a new chunk in place of an earlier one. It keeps the memory for which the read has waited.
+func (m *Memory) Restart() {
 	if m.attempts == 0 {
 		m.Release()
 	}

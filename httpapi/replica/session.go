@@ -54,8 +54,8 @@ type Query struct {
 
 	// IsCached, unless nil, reports whether the client already has a chunk. The chunk can lack its data.
 	IsCached func(stream.Chunk) bool
-	// Condition, unless nil, returns an error if the client does not want a chunk.
-	Condition func(stream.Chunk) error
+	// Precondition, unless nil, returns an error if the client does not want a chunk.
+	Precondition func(stream.Chunk) error
 }
 
 func (q *Query) page() stream.Page {
@@ -115,8 +115,8 @@ func (s *Session) Read(ctx context.Context, q *Query) (chunk stream.Chunk, err e
 	} else if !s.describeCached(q, &chunk) {
 		chunk, err = s.readLocal(ctx, q)
 	}
-	if err == nil && q.Condition != nil {
-		err = q.Condition(chunk)
+	if err == nil && q.Precondition != nil {
+		err = q.Precondition(chunk)
 	}
 	if err == nil {
 		err = s.renewTTL(ctx, q, &chunk)
@@ -126,7 +126,7 @@ func (s *Session) Read(ctx context.Context, q *Query) (chunk stream.Chunk, err e
 
 // Info returns the current state of a stream that has not expired and that meets a condition, which can be nil. It
 // does not renew the TTL.
-func (s *Session) Info(ctx context.Context, name stream.Name, condition *stream.Condition) (stream.Info, error) {
+func (s *Session) Info(ctx context.Context, name stream.Name, condition *stream.Precondition) (stream.Info, error) {
 	if err := s.WaitUntilCurrent(ctx); err != nil {
 		return stream.Info{}, err
 	}
@@ -155,7 +155,7 @@ func (s *Session) Resolve(ctx context.Context, name stream.Name, p stream.Positi
 }
 
 // PageAppends describes the appends of a page. Like Info, it evaluates a condition and renews no TTL.
-func (s *Session) PageAppends(ctx context.Context, q *Query, condition *stream.Condition) ([]stream.AppendInfo, error) {
+func (s *Session) PageAppends(ctx context.Context, q *Query, condition *stream.Precondition) ([]stream.AppendInfo, error) {
 	if _, err := s.Info(ctx, q.Name, condition); err != nil {
 		return nil, err
 	}
@@ -192,7 +192,7 @@ func (s *Session) readLocal(ctx context.Context, q *Query) (stream.Chunk, error)
 
 func (s *Session) readChunkOrPage(ctx context.Context, q *Query) (stream.Chunk, error) {
 	r, memory := s.replica, &s.permit.ResponseMemory
-	memory.Rewind()
+	memory.Restart()
 	if q.PageMessages == 0 {
 		return r.ReadChunk(ctx, q.Name, q.From, q.BytesMax, s.permit, memory)
 	}

@@ -159,7 +159,7 @@ func submitError(err error) error {
 }
 
 // CheckCondition returns an error if a condition is false. condition can be nil, and info is nil for a missing stream.
-func CheckCondition(condition *stream.Condition, info *stream.Info) error {
+func CheckCondition(condition *stream.Precondition, info *stream.Info) error {
 	if condition == nil {
 		return nil
 	}

@@ -97,7 +97,7 @@ func (a *API) describeGroup(c *request.Context, sub *subs.Subscription) (b group
 }
 
 func (a *API) describeStuck(l subs.LinkInfo, text string) stuckBody {
-	b := stuckBody{Stream: l.Name, Attempts: l.Work.Attempts, Crashes: l.Work.Crashes, Error: text, RetryAt: l.Work.TimerAt()}
+	b := stuckBody{Stream: l.Name, Attempts: l.Work.Attempts, Crashes: l.Work.Crashes, Error: text, RetryAt: l.Work.DeadlineAt()}
 	if !l.Work.IsFailing() {
 		b.Attempts = 0
 	}

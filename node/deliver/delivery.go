@@ -30,8 +30,8 @@ func (t *leaderTasks) perform(ctx context.Context, s *subs.Subscription, task su
 		_, err = propose(ctx, t.consensus, subs.Continue{Number: s.Number})
 	case task == subs.TaskExpireLease:
 		_, err = propose(ctx, t.consensus, subs.ExpireLease{Number: s.Number, Generation: s.Generation, Jitter: t.jitter()})
-	case task == subs.TaskRunTimers:
-		_, err = propose(ctx, t.consensus, subs.RunTimers{Number: s.Number})
+	case task == subs.TaskRunDeadlines:
+		_, err = propose(ctx, t.consensus, subs.RunDeadlines{Number: s.Number})
 	case isDelivery(s, task):
 		err = t.deliver(ctx, s, task)
 	case task == subs.TaskWake:

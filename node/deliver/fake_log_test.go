@@ -310,8 +310,8 @@ func (v view) LinkCount(name stream.Name) int                          { return 
 func (v view) MatchingSubscriptions(stream.Name, uint64, int) []uint64 { return nil }
 func (v view) UnlinkedMatches(stream.Name, bool, int) []uint64         { return nil }
 func (v view) Worker(uint64, string) *subs.Worker                      { return nil }
-func (v view) Timers(uint64, subs.Timer, int) []subs.Timer             { return nil }
-func (v view) LastTimeRepair() stream.RewindStep                       { return stream.RewindStep{} }
+func (v view) Deadlines(uint64, subs.Deadline, int) []subs.Deadline    { return nil }
+func (v view) LastTimeRepair() stream.ClockRepair                      { return stream.ClockRepair{} }
 func (v view) BranchedAt() uint64                                      { return 0 }
 func (v view) FirstAppendAt(*stream.State, stream.Time) uint64         { return 0 }
 func (v view) PatternCount(subs.Pattern) int                           { return 0 }

@@ -81,7 +81,7 @@ func (c *collector) scheduleOrphans(ctx context.Context, names []string) error {
 		}
 		delete(unrecorded, hash)
 		now := c.now()
-		age := time.Duration(now-c.engine.Globals().Rewind.Adjust(foundAt, now)) * time.Millisecond
+		age := time.Duration(now-c.engine.Globals().ClockRepairs.Adjust(foundAt, now)) * time.Millisecond
 		due[name] = slices.MinFunc([]time.Time{due[name], time.Now().Add(c.cfg.DeleteAfter - age)}, time.Time.Compare)
 	}
 	for _, name := range names {

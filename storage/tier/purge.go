@@ -54,7 +54,7 @@ func (r *replica) markedPurges() ([]stream.PurgeState, error) {
 
 // isMarked reports whether the last of the purges marks an object. It marks all that the others mark.
 func (r *replica) isMarked(o stream.Object, purges []stream.PurgeState) bool {
-	return len(purges) > 0 && purges[len(purges)-1].Marks(o, r.engine.Globals().Rewind, r.now())
+	return len(purges) > 0 && purges[len(purges)-1].Marks(o, r.engine.Globals().ClockRepairs, r.now())
 }
 
 // tryToMarkPurges reports a failure, which delays only the purges.

@@ -83,7 +83,7 @@ func (r *replica) now() stream.Time { return max(stream.TimeOf(r.cfg.Now()), r.e
 // hasPassed reports whether the duration d has passed since a time of the log.
 func (r *replica) hasPassed(d time.Duration, since stream.Time) bool {
 	now := r.now()
-	return r.engine.Globals().Rewind.Adjust(since, now).Add(d) <= now
+	return r.engine.Globals().ClockRepairs.Adjust(since, now).Add(d) <= now
 }
 
 // localBytes estimates the size of the data on this node. It is too low until freed extents are

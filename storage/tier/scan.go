@@ -74,8 +74,8 @@ func (s *scanner) take(source *replica, to *selection, name stream.Name, state *
 				return true
 			}
 			at := r.Time()
-			if at > g.Now && at <= g.Rewind.Peak() { // It was written before the time of the log was set back.
-				at = g.Rewind.To
+			if at > g.Now && at <= g.ClockRepairs.Peak() { // It was written before the time of the log was set back.
+				at = g.ClockRepairs.To
 			}
 			if at > s.cutoff {
 				s.oldest = min(s.oldest, at)

@@ -69,7 +69,7 @@ func (s *Subscription) offersWork() bool {
 // noteOffers maintains Subscription.OfferedSince at the end of a decision.
 func (d *decision) noteOffers() {
 	for _, s := range d.change.Subscriptions {
-		if !s.offersWork() || s.IsPaused() && !(d.hasWaits() && s.Group.Version != 0) {
+		if !s.offersWork() || s.IsPaused() && !(d.hasTimers() && s.Group.Version != 0) {
 			s.OfferedSince = 0
 		} else if s.OfferedSince == 0 && !d.isLevel12() {
 			s.OfferedSince = d.now

@@ -52,7 +52,7 @@ func (g *Grant) code(k *coder) {
 func (w *Worker) code(k *coder) {
 	k.text(&w.Name)
 	numbers(k, &w.Seq, &w.Failures, &w.Repeats, &w.ProbesAfter)
-	numbers(k, &w.ActiveAt, &w.TimerAt, &w.TriedAt, &w.DrainUntil, &w.RunningSince)
+	numbers(k, &w.ActiveAt, &w.DeadlineAt, &w.TriedAt, &w.DrainUntil, &w.RunningSince)
 	k.flags(&w.IsExclusive, &w.IsStopping, &w.HasSuspect)
 	list(k, &w.FailedStreams, func(name *stream.Name, k *coder) { k.text((*string)(name)) })
 	list(k, &w.Leases, (*Lease).code)

@@ -64,7 +64,7 @@ func versionOf(c Command) byte {
 	case Fetch:
 		fetched, hasPolicy = true, slices.ContainsFunc(c.Acks, func(a LeaseAck) bool { return a.RetryAfter != 0 })
 		isTimed = c.IsBinary || slices.ContainsFunc(c.Acks, func(a LeaseAck) bool { return a.RetryAfter > Level13RetryAfterMax })
-	case RunTimers:
+	case RunDeadlines:
 		fetched = true
 	case SetPaused, SetLease:
 		hasPolicy = true
@@ -147,8 +147,8 @@ func decodeKind(kind commandKind, body []byte) (Command, error) {
 		c := Fetch{IsBinary: true}
 		err := decodeBinary(body, c.code)
 		return c, err
-	case kindRunTimers:
-		return decode[RunTimers](body)
+	case kindRunDeadlines:
+		return decode[RunDeadlines](body)
 	case kindSetPaused:
 		return decode[SetPaused](body)
 	case kindSetLease:
@@ -267,7 +267,7 @@ func decodeVersioned[T any](b []byte) (v T, err error) {
 // have a compact binary encoding instead of JSON.
 const linkVersion = 1
 
-// excusedLinkVersion replaces linkVersion if Work.IsExcused holds. WaitsSince is then the last number.
+// excusedLinkVersion replaces linkVersion if Work.IsExcused holds. TimerSince is then the last number.
 const excusedLinkVersion = 2
 
 // The flags of an encoded link.
@@ -305,12 +305,12 @@ func AppendLink(b []byte, l Link) []byte {
 		}
 	}
 	if hasFaults {
-		for _, n := range [...]uint64{l.Errors, l.Crashes, l.Expiries, uint64(l.TurnEnd)} {
+		for _, n := range [...]uint64{l.Errors, l.Crashes, l.Expiries, uint64(l.SliceEnd)} {
 			b = binary.AppendUvarint(b, n)
 		}
 	}
 	if l.IsExcused {
-		b = binary.AppendUvarint(b, uint64(l.WaitsSince))
+		b = binary.AppendUvarint(b, uint64(l.TimerSince))
 	}
 	return b
 }
@@ -339,16 +339,16 @@ func DecodeLink(b []byte) (Link, error) {
 	if b[1]&linkHasRank != 0 {
 		fields = append(fields, &l.Rank, &l.Round, &l.Goal)
 	}
-	var hold, at, turnEnd, waitsSince uint64
+	var hold, at, sliceEnd, timerSince uint64
 	if b[1]&linkHasWork != 0 {
 		fields = append(fields, &l.Done, &l.Attempts, &l.Singles, &hold, &l.Lease, &at)
 	}
 	if b[1]&linkHasFaults != 0 {
-		fields = append(fields, &l.Errors, &l.Crashes, &l.Expiries, &turnEnd)
+		fields = append(fields, &l.Errors, &l.Crashes, &l.Expiries, &sliceEnd)
 	}
 	l.IsExcused = b[0] == excusedLinkVersion
 	if l.IsExcused {
-		fields = append(fields, &waitsSince)
+		fields = append(fields, &timerSince)
 	}
 	rest := b[2:]
 	for _, field := range fields {
@@ -362,6 +362,6 @@ func DecodeLink(b []byte) (Link, error) {
 		return Link{}, errMalformed
 	}
 	l.Hold, l.At, l.SawClose, l.Trimmed = Hold(hold), stream.Time(at), b[1]&linkSawClose != 0, b[1]&linkTrimmed != 0
-	l.TurnEnd, l.WaitsSince = stream.Time(turnEnd), stream.Time(waitsSince)
+	l.SliceEnd, l.TimerSince = stream.Time(sliceEnd), stream.Time(timerSince)
 	return l, nil
 }

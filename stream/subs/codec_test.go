@@ -56,7 +56,7 @@ func sampleCommands() []Command {
 		Ack{Number: 9, Generation: 3, WakeID: "w_1", Lenient: true},
 		Create{ID: "f", Config: Config{Kind: Webhook, Pattern: "a", URL: "https://h/", LeaseTTL: time.Second}, FromStart: true},
 		Create{ID: "g", Config: Config{Kind: FetchOnly, Pattern: "a", LeaseTTL: time.Second}},
-		RewindAll{ID: "s", To: epoch}, Skip{"s", Cursor{"a", at, false}, 2}, RunTimers{9}, Fetch{Number: 9, Worker: "w"},
+		RewindAll{ID: "s", To: epoch}, Skip{"s", Cursor{"a", at, false}, 2}, RunDeadlines{9}, Fetch{Number: 9, Worker: "w"},
 		Fetch{9, "w", 2, 3, []LeaseAck{{Lease{"a", 11}, at, 4, "e", false, 0}, {Lease: Lease{"b", 12}, Keep: true}}, 5, true, true, true, false},
 		SetPaused{"s", true}, SetLease{"s", time.Minute},
 		Fetch{Number: 9, Worker: "w", Acks: []LeaseAck{{Lease: Lease{"a", 11}, Error: "e", RetryAfter: time.Second}}},
@@ -80,7 +80,7 @@ func sampleSubscription() *Subscription {
 		NextAttempt: epoch + 2, Failed: true, NotBefore: epoch + 4, Pending: 3, PendingSince: epoch + 3, Trigger: "a/b", Linking: true,
 		LinkedUpTo: "a/c", Deleted: true,
 		FirstURL: "https://g/", FromStart: true, Queue: Queue{State: Filling, WalkedUpTo: "a/d", Head: 5, Listed: 6, Last: 7, RewindTo: epoch},
-		Group:  Group{12, true, epoch + 7, 0, 1, 2, 3, 4, 5, 6, 7, 0, 8, 9, 0, 0, stream.RewindStep{}, Timer{}},
+		Group:  Group{12, true, epoch + 7, 0, 1, 2, 3, 4, 5, 6, 7, 0, 8, 9, 0, 0, stream.ClockRepair{}, Deadline{}},
 		Rounds: Rounds{Current: 2, Since: epoch + 5, NextSince: epoch + 6, NextLinks: 1}}
 }
 
@@ -169,7 +169,7 @@ func TestEncodingsOfLevel14AreGolden(t *testing.T) {
 		}
 		lines = append(lines, fmt.Sprintf("%q", b))
 	}
-	waiting := Link{Work: Work{Attempts: 1, Hold: Waiting, At: epoch + 5, IsExcused: true, WaitsSince: epoch}}
+	waiting := Link{Work: Work{Attempts: 1, Hold: Waiting, At: epoch + 5, IsExcused: true, TimerSince: epoch}}
 	if got, err := DecodeLink(AppendLink(nil, waiting)); err != nil || got != waiting {
 		t.Fatalf("got %+v, %v", got, err)
 	}
@@ -182,7 +182,7 @@ func sampleChangingSubscription() *Subscription {
 	s := samplePausedSubscription()
 	s.Config.MorePatterns, s.Config.Exclude, s.FormerPatterns = []string{"b/*"}, []string{"a/b"}, []string{"00ff"}
 	s.Changing, s.Queue.Folder, s.Queue.Skips = &PatternChange{Patterns{Include: []string{"a/*"}}, 12, "a/c"}, "a/", true
-	s.Group.WaitingLinks, s.Group.TimeRepair, s.Group.RetimeFrom = 1, stream.RewindStep{From: 3, To: 2}, Timer{4, LinkTimer, "a/d"}
+	s.Group.WaitingLinks, s.Group.TimeRepair, s.Group.RetimeFrom = 1, stream.ClockRepair{From: 3, To: 2}, Deadline{4, LinkDeadline, "a/d"}
 	return s
 }
 

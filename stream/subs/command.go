@@ -194,7 +194,7 @@ const (
 	kindSkip
 	kindSetWebhook
 	kindFetch
-	kindRunTimers
+	kindRunDeadlines
 	kindSetPaused
 	kindSetLease
 	kindSetPatterns
@@ -220,7 +220,7 @@ func (Rewind) kind() commandKind              { return kindRewind }
 func (RewindAll) kind() commandKind           { return kindRewindAll }
 func (Skip) kind() commandKind                { return kindSkip }
 func (SetWebhook) kind() commandKind          { return kindSetWebhook }
-func (RunTimers) kind() commandKind           { return kindRunTimers }
+func (RunDeadlines) kind() commandKind        { return kindRunDeadlines }
 func (SetPaused) kind() commandKind           { return kindSetPaused }
 func (SetLease) kind() commandKind            { return kindSetLease }
 func (SetPatterns) kind() commandKind         { return kindSetPatterns }

@@ -8,15 +8,15 @@ import (
 
 // Any message in any batch of a dead worker can have killed it, but usually none has. The search therefore escalates:
 //
-//	first expiry   The stream goes first. For one turn, its messages are leased one at a time, which moves the cursor to a culprit.
-//	second expiry  Single leases outlast the turn. The next message is a suspect, and no worker holds two suspects.
+//	first expiry   The stream goes first. For one time slice, its messages are leased one at a time, which moves the cursor to a culprit.
+//	second expiry  Single leases outlast the time slice. The next message is a suspect, and no worker holds two suspects.
 //	third crash    The message backs off like a failed one, so the other suspects get ahead of it.
 //
-// A stream has recovered when it reaches its tail, or survives a turn with whole batches.
+// A stream has recovered when it reaches its tail, or survives a time slice with whole batches.
 const (
 	singlesAfterExpiry, singlesAfterRepeatedExpiry = 100, 1000
-	// recoveryTurn covers the second of work that a client leaves unacknowledged, plus the round trips of single leases.
-	recoveryTurn = 2 * time.Second
+	// recoverySlice covers the second of work that a client leaves unacknowledged, plus the round trips of single leases.
+	recoverySlice = 2 * time.Second
 	// innocentCrashes is how often a message can crash beside the culprit.
 	innocentCrashes = 2
 	// firstSuspectsMax limits the suspects that keep their place when a Fetch passes them, because that rewrites their links.
@@ -56,16 +56,16 @@ func (d *decision) retractCrash(s *Subscription, name stream.Name, l Link) {
 	}
 }
 
-// finishLease ends a lease without a failure. During its turn, a recovering stream stays first. Otherwise each of its single
+// finishLease ends a lease without a failure. During its time slice, a recovering stream stays first. Otherwise each of its single
 // messages would wait for the whole backlog.
 func (d *decision) finishLease(s *Subscription, name stream.Name, l Link, hasMoved bool) {
-	turnEnd := min(l.TurnEnd, d.now.Add(recoveryTurn)) // The clock can have been rewound.
+	sliceEnd := min(l.SliceEnd, d.now.Add(recoverySlice)) // The clock can have been repaired.
 	switch {
-	case turnEnd == 0, l.Crashes > 0:
-	case d.now < turnEnd:
+	case sliceEnd == 0, l.Crashes > 0:
+	case d.now < sliceEnd:
 		if hasMoved {
 			l = l.released()
-			l.Lease, l.TurnEnd = 0, turnEnd
+			l.Lease, l.SliceEnd = 0, sliceEnd
 			d.putFirst(s, name, l)
 			return
 		}

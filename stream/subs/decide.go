@@ -50,10 +50,10 @@ type View interface {
 
 	// Worker returns a worker of a subscription, or nil.
 	Worker(number uint64, name string) *Worker
-	// Timers returns up to limit timers of a subscription from a place in the index on, in order.
-	Timers(number uint64, from Timer, limit int) []Timer
-	// LastTimeRepair returns the last step back of the time of the log; see stream.Rewind.
-	LastTimeRepair() stream.RewindStep
+	// Deadlines returns up to limit deadlines of a subscription from a place in the index on, in order.
+	Deadlines(number uint64, from Deadline, limit int) []Deadline
+	// LastTimeRepair returns the last step back of the time of the log; see stream.ClockRepairs.
+	LastTimeRepair() stream.ClockRepair
 
 	// Stream returns the state of a stream, or nil if it does not exist.
 	Stream(stream.Name) *stream.State
@@ -166,9 +166,9 @@ func Decide(v View, now stream.Time, cmd Command, c *Change) Result {
 		out, rej = d.setPatterns(cmd)
 	case Fetch:
 		out, rej = d.fetch(cmd)
-	case RunTimers:
+	case RunDeadlines:
 		if s := d.edit(cmd.Number); s != nil {
-			d.runTimers(s)
+			d.runDeadlines(s)
 		}
 	default:
 		panic(fmt.Sprintf("subs: no rule for %T", cmd))

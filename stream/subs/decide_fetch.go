@@ -10,7 +10,7 @@ import (
 // Fetch acknowledges the work of a worker, renews its leases, and leases further streams to it. Its outcome grants each lease
 // of the worker that Acks does not mention. A retry therefore gets the leases of a lost response again.
 //
-// Bound: that of RunTimers, one worker, and four times StreamsMax links with the states of their streams. It reads twice
+// Bound: that of RunDeadlines, one worker, and four times StreamsMax links with the states of their streams. It reads twice
 // StreamsMax entries of the queue, and the record before each cursor.
 type Fetch struct {
 	Number      uint64
@@ -33,7 +33,7 @@ type LeaseAck struct {
 	Done  uint64        `json:",omitempty"`
 	Error string        `json:",omitempty"` // of the next message
 	Keep  bool          `json:",omitempty"` // the lease continues; never with Error
-	// RetryAfter turns an Error into a wait. Below stream.TimersFeatureLevel, it only replaces the backoff, and spares the worker.
+	// RetryAfter turns an Error into a timer. Below stream.TimersFeatureLevel, it only replaces the backoff, and spares the worker.
 	RetryAfter time.Duration `json:",omitempty"`
 }
 
@@ -67,7 +67,7 @@ func (d *decision) fetch(c Fetch) (Outcome, *Rejection) {
 	}
 	s.Group.Version = d.allocate()
 	d.expireIfDue(s)
-	d.runTimers(s)
+	d.runDeadlines(s)
 	before, w := d.worker(s, c.Worker), Worker{Name: c.Worker}
 	switch {
 	case before == nil && s.Group.Workers >= WorkersMax:
@@ -147,8 +147,8 @@ func (d *decision) leaseStreams(s *Subscription, w *Worker, limit int, out *Outc
 			continue
 		}
 		l.Hold, l.Lease, l.At = Leased, d.allocate(), d.now
-		if l.Expiries > 0 && l.TurnEnd == 0 {
-			l.TurnEnd = d.now.Add(recoveryTurn)
+		if l.Expiries > 0 && l.SliceEnd == 0 {
+			l.SliceEnd = d.now.Add(recoverySlice)
 		}
 		s.Group.Version, s.Group.IsFetched = l.Lease, true
 		bytes += min(d.grant(s, w, e.Name, l, out).Bytes(), BatchBytesMin)

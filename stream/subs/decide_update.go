@@ -98,7 +98,7 @@ func (d *decision) updateLinks(u StreamUpdate, before, after Feed) Feed {
 		remove := ended && !l.Link.Explicit
 		wasPending := l.Link.isPending(before.counted(l.Number, u.Before), u.Before)
 		next := l.Link
-		if ended { // A wait ends with its stream.
+		if ended { // A timer ends with its stream.
 			next.Work = Work{}
 		}
 		isPending := !remove && next.isPending(ends, u.After)

@@ -20,9 +20,9 @@
 // A worker can use [Fetch] instead of wakes. It then gets a lease for each stream, and its [Work] in a link counts messages:
 //
 //	queued --Fetch--> leased --acknowledged--> queued, or no longer pending
-//	                  leased --failed, expired--> backing off --timer--> queued
-//	                  leased --chosen delay--> waiting, and not pending --timer--> queued
-//	                  leased --Skip, Rewind--> revoked --acknowledged, timer--> queued
+//	                  leased --failed, expired--> backing off --deadline--> queued
+//	                  leased --chosen delay--> waiting, and not pending --deadline--> queued
+//	                  leased --Skip, Rewind--> revoked --acknowledged, deadline--> queued
 //
 // [Decide] executes a command about subscriptions. [DecideStreamUpdate] updates the subscriptions
 // of a stream after a command has changed it. Package fsm stores the resulting [Change].

@@ -14,7 +14,7 @@ type Group struct {
 	Version uint64
 	// IsFetched is true if the last work went to a Fetch, and not to a wake.
 	IsFetched bool        `json:",omitempty"`
-	Due       stream.Time `json:",omitempty"` // no Timer is earlier; 0 without timers
+	Due       stream.Time `json:",omitempty"` // no Deadline is earlier; 0 without deadlines
 	FetchedAt stream.Time `json:",omitempty"`
 
 	// These omit the workers that are stopping.
@@ -33,8 +33,8 @@ type Group struct {
 	StuckLinks    int `json:",omitempty"` // those of FailingLinks with stuckFaults
 	ReadySuspects int `json:",omitempty"` // suspects in the Queue
 
-	TimeRepair stream.RewindStep `json:",omitzero"` // the last one that noteTimeRepair has seen
-	RetimeFrom Timer             `json:",omitzero"` // where retime continues
+	TimeRepair stream.ClockRepair `json:",omitzero"` // the last one that noteTimeRepair has seen
+	RetimeFrom Deadline           `json:",omitzero"` // where retime continues
 }
 
 // Worker is a process that uses Fetch. A stored Worker is never changed, only replaced.
@@ -42,7 +42,7 @@ type Worker struct {
 	Name        string
 	Seq         uint64      `json:",omitempty"`
 	ActiveAt    stream.Time // of its last Fetch; its leases end Config.LeaseTTL later
-	TimerAt     stream.Time // A renewal leaves it, so the timer can be early.
+	DeadlineAt  stream.Time `json:"TimerAt"` // A renewal leaves it, so the deadline can be early.
 	IsExclusive bool        `json:",omitempty"`
 	IsStopping  bool        `json:",omitempty"`
 	Streak
@@ -182,7 +182,7 @@ func (d *decision) changeLink(s *Subscription, c LinkChange) {
 		before, _ := d.link(c.Number, c.Name)
 		g.countLink(before, -1)
 		g.countLink(c.Link, 1)
-		g.schedule(c.Link.TimerAt())
+		g.schedule(c.Link.DeadlineAt())
 		if before.Hold == Leased && c.Link.Hold == Revoked {
 			g.Revocations++
 		}
@@ -207,12 +207,12 @@ func (d *decision) worker(s *Subscription, name string) *Worker {
 	return d.view.Worker(s.Number, name)
 }
 
-// putWorker stores a worker with a timer for the end of its leases, or else of its record.
+// putWorker stores a worker with a deadline for the end of its leases, or else of its record.
 func (d *decision) putWorker(s *Subscription, before *Worker, w Worker) *Worker {
-	if due := w.deadline(s); w.TimerAt == 0 || due < w.TimerAt {
-		w.TimerAt = due
+	if due := w.deadline(s); w.DeadlineAt == 0 || due < w.DeadlineAt {
+		w.DeadlineAt = due
 	}
-	s.Group.schedule(w.TimerAt)
+	s.Group.schedule(w.DeadlineAt)
 	d.changeWorker(s, WorkerChange{s.Number, w.Name, before, &w})
 	return &w
 }

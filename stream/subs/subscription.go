@@ -107,12 +107,12 @@ func (s *Subscription) FailureReason(webhookError string) string {
 type Task uint8
 
 const (
-	NoTask          Task = iota
-	TaskContinue         // Continue
-	TaskWake             // StartWake
-	TaskRetry            // RetryDelivery
-	TaskExpireLease      // ExpireLease
-	TaskRunTimers        // RunTimers
+	NoTask           Task = iota
+	TaskContinue          // Continue
+	TaskWake              // StartWake
+	TaskRetry             // RetryDelivery
+	TaskExpireLease       // ExpireLease
+	TaskRunDeadlines      // RunDeadlines
 )
 
 // NextTask returns the next task and the time at which it is due. While a delivery is in progress,
@@ -120,7 +120,7 @@ const (
 func (s *Subscription) NextTask() (task Task, at stream.Time) {
 	task, at = s.nextWakeTask()
 	if g := &s.Group; g.Held+g.Busy > 0 && (task == NoTask || g.Due < at) {
-		return TaskRunTimers, g.Due
+		return TaskRunDeadlines, g.Due
 	}
 	return task, at
 }
@@ -160,7 +160,7 @@ func (s *Subscription) endWake() {
 // extendLease starts or extends the lease.
 func (s *Subscription) extendLease(now stream.Time) { s.LeaseUntil = now.Add(s.wakeTTL()) }
 
-// limitTimes brings forward the times that were computed before a stream.Rewind. It changes nothing
+// limitTimes brings forward the times that were computed before a clock repair. It changes nothing
 // while the time of the log does not decrease.
 func (s *Subscription) limitTimes(now stream.Time) {
 	s.LeaseChange.Until = min(s.LeaseChange.Until, now.Add(LeaseTTLMax))

@@ -69,8 +69,8 @@ func (w *testView) LinksOf(name stream.Name, above uint64, limit int) (links []S
 
 // The tests of package fsm cover consumer groups.
 func (w *testView) Worker(uint64, string) *Worker                   { return nil }
-func (w *testView) Timers(uint64, Timer, int) []Timer               { return nil }
-func (w *testView) LastTimeRepair() stream.RewindStep               { return stream.RewindStep{} }
+func (w *testView) Deadlines(uint64, Deadline, int) []Deadline      { return nil }
+func (w *testView) LastTimeRepair() stream.ClockRepair              { return stream.ClockRepair{} }
 func (w *testView) BranchedAt() uint64                              { return 0 }
 func (w *testView) FirstAppendAt(*stream.State, stream.Time) uint64 { return 0 }
 

@@ -19,8 +19,8 @@ type Work struct {
 	SawClose bool // the lease has reported the close of the stream
 	Trimmed  bool // messages were removed, and no worker has acknowledged this yet
 
-	IsExcused  bool        // the last attempt has ended with a wait, or with what was probably an ordinary kill
-	WaitsSince stream.Time // while Waiting
+	IsExcused  bool        // the last attempt has ended with a timer, or with what was probably an ordinary kill
+	TimerSince stream.Time // while Waiting
 
 	Faults
 }
@@ -31,7 +31,7 @@ type Faults struct {
 	Crashes uint64 // expired leases of the next message
 	// Expiries counts the expired leases of the stream until it has recovered; see crash.go.
 	Expiries uint64
-	TurnEnd  stream.Time // Until then, a recovering stream keeps its place in the queue.
+	SliceEnd stream.Time // Until then, a recovering stream keeps its place in the queue.
 }
 
 // Hold is the reason why a link has no entry in the Queue, although it can be pending. It is stored: only add values at the end.
@@ -50,9 +50,9 @@ const (
 	ErrorBytesMax = 256
 	// RetryAfterMin keeps a chosen retry delay from causing a busy loop.
 	RetryAfterMin = 100 * time.Millisecond
-	// RetryAfterMax limits a wait.
+	// RetryAfterMax limits a timer.
 	RetryAfterMax = 30 * 24 * time.Hour
-	// Level13RetryAfterMax replaces it below stream.TimersFeatureLevel, and must stay below timerHorizon.
+	// Level13RetryAfterMax replaces it below stream.TimersFeatureLevel, and must stay below deadlineHorizon.
 	Level13RetryAfterMax = 10 * time.Minute
 	// stuckFaults is the number of errors and crashes from which a failure is unlikely to be transient.
 	stuckFaults = 5
@@ -66,8 +66,8 @@ func (l Link) QueueRank() uint64 {
 	return l.Rank
 }
 
-// TimerAt returns the time of the link's Timer, or 0 if it has none.
-func (w Work) TimerAt() stream.Time {
+// DeadlineAt returns the time of the link's Deadline, or 0 if it has none.
+func (w Work) DeadlineAt() stream.Time {
 	if w.Hold == Leased {
 		return 0 // The deadline belongs to the worker.
 	}
@@ -77,7 +77,7 @@ func (w Work) TimerAt() stream.Time {
 // IsFailing reports whether the next message has failed.
 func (w Work) IsFailing() bool { return w.Attempts > 0 && !w.IsExcused }
 
-// isDelayed reports whether only a timer keeps the link out of the queue.
+// isDelayed reports whether only a deadline keeps the link out of the queue.
 func (w Work) isDelayed() bool { return w.Hold == BackingOff || w.Hold == Waiting }
 
 // clearAttempts is called when another message becomes the next one.
@@ -94,7 +94,7 @@ func (l Link) isOvertaken(s *stream.State) bool { return s.IsTrimmed() && l.posi
 
 // released returns the link without its hold. If it is pending, it goes to the end of the queue.
 func (l Link) released() Link {
-	l.Hold, l.At, l.Rank, l.SawClose, l.TurnEnd, l.WaitsSince = NotHeld, 0, 0, false, 0, 0
+	l.Hold, l.At, l.Rank, l.SawClose, l.SliceEnd, l.TimerSince = NotHeld, 0, 0, false, 0, 0
 	return l
 }
 
@@ -126,7 +126,7 @@ func (d *decision) failLink(s *Subscription, name stream.Name, l Link, pause tim
 		return
 	}
 	l.Attempts++
-	l.IsExcused = d.hasWaits() && pause == 0 && l.Errors == 0
+	l.IsExcused = d.hasTimers() && pause == 0 && l.Errors == 0
 	if !d.isLevel12() && l.isOvertaken(d.view.Stream(name)) {
 		l.forgetFailure()
 	} else if pause > 0 {
@@ -144,8 +144,8 @@ func (d *decision) failLink(s *Subscription, name stream.Name, l Link, pause tim
 func (d *decision) retryLink(s *Subscription, l Link, a LeaseAck) {
 	pause := a.RetryAfter
 	switch {
-	case pause > 0 && d.hasWaits():
-		d.beginWait(s, a.Stream, l, pause)
+	case pause > 0 && d.hasTimers():
+		d.setTimer(s, a.Stream, l, pause)
 		return
 	case d.isLevel12():
 		pause = l.level12Backoff(a.Token)
@@ -157,15 +157,15 @@ func (d *decision) retryLink(s *Subscription, l Link, a LeaseAck) {
 	d.failLink(s, a.Stream, l, pause, a.Error)
 }
 
-func (d *decision) hasWaits() bool { return d.view.FeatureLevel() >= stream.TimersFeatureLevel }
+func (d *decision) hasTimers() bool { return d.view.FeatureLevel() >= stream.TimersFeatureLevel }
 
-// beginWait ends a lease, and holds the link for a time unless its next message is gone.
-func (d *decision) beginWait(s *Subscription, name stream.Name, l Link, delay time.Duration) {
+// setTimer ends a lease, and holds the link for a time unless its next message is gone.
+func (d *decision) setTimer(s *Subscription, name stream.Name, l Link, delay time.Duration) {
 	l = l.released()
 	l.Lease = 0
 	if state := d.view.Stream(name); l.isPending(d.view.Feed(name).ends(state), state) && !l.isOvertaken(state) {
 		l.Attempts++
-		l.Hold, l.At, l.WaitsSince, l.IsExcused = Waiting, d.now.Add(delay), d.now, true
+		l.Hold, l.At, l.TimerSince, l.IsExcused = Waiting, d.now.Add(delay), d.now, true
 	}
 	d.setLink(s, name, l)
 }

@@ -4,13 +4,13 @@ var leaseMutants = []mutant{
 	{
 		name:   "expiry ignores the fencing token",
 		breaks: "a dead worker's expiry ends the lease that another worker has since got",
-		edits:  []edit{{"stream/subs/timers.go", "l.Hold == Leased && l.Lease == lease.Token {", "l.Hold == Leased && (l.Lease == lease.Token || true) {"}},
+		edits:  []edit{{"stream/subs/deadlines.go", "l.Hold == Leased && l.Lease == lease.Token {", "l.Hold == Leased && (l.Lease == lease.Token || true) {"}},
 		caught: []catcher{inUnit("httpapi", "TestFetchExpiresOnlyTheLeasesThatTheWorkerStillHas")},
 	},
 	{
 		name:   "expiry ends a revocation",
 		breaks: "a rewound stream is leased while its cancelled handler can still run",
-		edits:  []edit{{"stream/subs/timers.go", "l.Hold == Leased && l.Lease == lease.Token {", "(l.Hold == Leased || true) && l.Lease == lease.Token {"}},
+		edits:  []edit{{"stream/subs/deadlines.go", "l.Hold == Leased && l.Lease == lease.Token {", "(l.Hold == Leased || true) && l.Lease == lease.Token {"}},
 		caught: []catcher{inUnit("httpapi", "TestFetchExpiresOnlyTheLeasesThatTheWorkerStillHas")},
 	},
 	{

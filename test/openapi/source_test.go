@@ -28,7 +28,7 @@ var servingPackages = []string{"httpapi", "httpapi/folders", "httpapi/subscripti
 var schemaOfType = map[string]map[string]string{
 	"httpapi": {
 		"appendView": "Append", "appendPart": "AppendPart", "partResult": "AppendResult", "readPart": "ReadPart",
-		"EraseStatus": "EraseStatus", "EraseMember": "EraseMember", "accessBody": "", "sharedResults": "",
+		"EraseStatus": "EraseStatus", "EraseMember": "EraseMember", "accessBody": "", "batchResults": "",
 	},
 	"httpapi/live":    {"partEnd": "EndEvent"},
 	"httpapi/request": {"subscriptionError": "SubscriptionError"},

@@ -49,7 +49,7 @@ func TestRollingUpgrade(t *testing.T) {
 				continue
 			}
 			harness.Eventually(t, featureLevelTimeout, n.ID+" accepts the new command", func() error {
-				a, err := appendConditional(n)
+				a, err := appendPreconditional(n)
 				if err == nil && a.Status != http.StatusNoContent {
 					err = fmt.Errorf("got %s", a)
 				}
@@ -138,7 +138,7 @@ func sendAllCommands(t *testing.T, n *harness.Node, under string) {
 	}
 }
 
-// createConditional creates the stream for appendConditional.
+// createConditional creates the stream for appendPreconditional.
 func createConditional(t *testing.T, n *harness.Node) {
 	t.Helper()
 	a, err := n.Client().Create("conditional", harness.Headers("Content-Type", text), "")
@@ -147,9 +147,9 @@ func createConditional(t *testing.T, n *harness.Node) {
 	}
 }
 
-// appendConditional appends with the header If-Match. The newer version has a higher feature level
+// appendPreconditional appends with the header If-Match. The newer version has a higher feature level
 // for it.
-func appendConditional(n *harness.Node) (harness.Answer, error) {
+func appendPreconditional(n *harness.Node) (harness.Answer, error) {
 	head, err := n.Client().Head("conditional", nil)
 	if err != nil {
 		return head, err
@@ -162,7 +162,7 @@ func appendConditional(n *harness.Node) (harness.Answer, error) {
 // complete.
 func checkUpgradeUnfinished(t *testing.T, n *harness.Node) {
 	t.Helper()
-	a, err := appendConditional(n)
+	a, err := appendPreconditional(n)
 	if err != nil || a.Status != http.StatusServiceUnavailable || a.Header.Get("Retry-After") == "" {
 		t.Fatalf("new command at %s: got %s, %v, want 503", n.ID, a, err)
 	}

@@ -23,7 +23,7 @@ import (
 	"mainstem/stream"
 )
 
-// A shared request carries appends for many streams. Each part runs on its own goroutine through the limits and through
+// A batched request carries appends for many streams. Each part runs on its own goroutine through the limits and through
 // performAppend, like a single append. docs/design/http.md has the reasons.
 
 const (
@@ -35,7 +35,7 @@ const (
 	partHeaderBytes = 1 << 10
 )
 
-// appendPart is one append in a shared request.
+// appendPart is one append in a batched request.
 type appendPart struct {
 	Stream      string      `json:"stream"`
 	Ticket      string      `json:"ticket"`
@@ -65,12 +65,12 @@ type partResult struct {
 	Problem    json.RawMessage `json:"problem,omitempty"`
 }
 
-type sharedResults struct {
+type batchResults struct {
 	Results []partResult `json:"results"`
 }
 
-// sharedRequest is a POST of pathAppends. The goroutines of its parts only read it.
-type sharedRequest struct {
+// batchedRequest is a POST of pathAppends. The goroutines of its parts only read it.
+type batchedRequest struct {
 	*request.Context
 	server    *Server
 	ticketKey []byte
@@ -78,15 +78,15 @@ type sharedRequest struct {
 	direct string
 }
 
-// appendShared responds to POST /v1/appends.
-func (s *Server) appendShared(c *request.Context) error {
+// appendBatched responds to POST /v1/appends.
+func (s *Server) appendBatched(c *request.Context) error {
 	if !canShare(c) {
 		return problem.CannotShare
 	}
 	if err := cmp.Or(c.RefuseCondition(), refuseMessageIDs(c.Fields())); err != nil {
 		return err
 	}
-	r := &sharedRequest{Context: c, server: s, ticketKey: s.ticketKey()}
+	r := &batchedRequest{Context: c, server: s, ticketKey: s.ticketKey()}
 	parts, err := r.readParts()
 	if err != nil {
 		return err
@@ -114,12 +114,12 @@ func (s *Server) appendShared(c *request.Context) error {
 	}
 	results[0] = r.serve(parts[:1], true) // This goroutine has its stack already.
 	running.Wait()
-	return c.WriteJSON(http.StatusOK, sharedResults{results})
+	return c.WriteJSON(http.StatusOK, batchResults{results})
 }
 
 // keptParts implements admit.Keeper. It renews the leases of the parts that have a ticket and the permission.
 type keptParts struct {
-	request *sharedRequest
+	request *batchedRequest
 	parts   []appendPart
 }
 
@@ -134,7 +134,7 @@ func (k keptParts) KeepAlive() {
 }
 
 // serve serves the only part of one.
-func (r *sharedRequest) serve(one []appendPart, isFirst bool) (result partResult) {
+func (r *batchedRequest) serve(one []appendPart, isFirst bool) (result partResult) {
 	s, p, hasWritten := r.server, &one[0], false
 	part := request.Part{Stream: p.Stream, BodyBytes: len(p.Body), IsFirst: isFirst, Keeper: keptParts{r, one}}
 	served := r.ServePart(part, func(ctx context.Context, permit *admit.Permit) (int, error) {
@@ -169,7 +169,7 @@ func (r *sharedRequest) serve(one []appendPart, isFirst bool) (result partResult
 }
 
 // checkTicket returns an error unless the ticket of a part permits an append to a stream.
-func (r *sharedRequest) checkTicket(p *appendPart, name stream.Name) error {
+func (r *batchedRequest) checkTicket(p *appendPart, name stream.Name) error {
 	switch {
 	case !p.isDirect():
 		return r.server.checkTicket(r.ticketKey, p.Ticket, appendSubject(name, p.ProducerID))
@@ -182,7 +182,7 @@ func (r *sharedRequest) checkTicket(p *appendPart, name stream.Name) error {
 }
 
 // parseSender returns the stream and the producer of a part that has a ticket and the permission.
-func (r *sharedRequest) parseSender(p *appendPart) (cmd stream.Append, incarnation uint64, err error) {
+func (r *batchedRequest) parseSender(p *appendPart) (cmd stream.Append, incarnation uint64, err error) {
 	if _, err := url.PathUnescape(p.Stream); err != nil { // No path can have such an escape.
 		return cmd, 0, request.NoRoute(r.server.base)
 	}
@@ -206,12 +206,12 @@ func (r *sharedRequest) parseSender(p *appendPart) (cmd stream.Append, incarnati
 	return cmd, incarnation, err
 }
 
-func (r *sharedRequest) parse(p *appendPart, a *appendRequest) (err error) {
+func (r *batchedRequest) parse(p *appendPart, a *appendRequest) (err error) {
 	var incarnation uint64
 	if a.cmd, incarnation, err = r.parseSender(p); err != nil {
 		return err
 	}
-	a.cmd.If = optionalCondition(stream.Condition{Incarnation: incarnation})
+	a.cmd.If = optionalCondition(stream.Precondition{Incarnation: incarnation})
 	if a.cmd.IDs, err = parseMessageIDs(p.MessageID, p.MessageIDs); err != nil {
 		return err
 	}
@@ -230,7 +230,7 @@ func (r *sharedRequest) parse(p *appendPart, a *appendRequest) (err error) {
 	return err
 }
 
-func (r *sharedRequest) parseRules(p *appendPart, by *replica.Writer) error {
+func (r *batchedRequest) parseRules(p *appendPart, by *replica.Writer) error {
 	if p.Rules != "" && p.Rules != header.None {
 		return problem.Invalid("rules", "is invalid", "send none to ignore the rules of the server, or omit the field")
 	}
@@ -251,8 +251,8 @@ func growStack(index int) byte {
 	return frame[index]
 }
 
-// readParts reads the body of a shared request. It counts the bytes that the parts do not count themselves.
-func (r *sharedRequest) readParts() (parts []appendPart, err error) {
+// readParts reads the body of a batched request. It counts the bytes that the parts do not count themselves.
+func (r *batchedRequest) readParts() (parts []appendPart, err error) {
 	defer r.RecycleBody() // The memory stays claimed for the parts, which are copies.
 	body, err := r.ReadBody()
 	switch {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// changes returns a command of each kind that can have a condition and that succeeds for the stream "a".
+// changes returns a command of each kind that can have a precondition and that succeeds for the stream "a".
 func changes(tail Offset) []Command {
 	return []Command{
 		text("a", ""), add("a", "y"), Append{Name: "a", Close: true}, heartbeat(LeaseRequest{Seconds: 5}), Delete{Name: "a"},
@@ -16,22 +16,22 @@ func changes(tail Offset) []Command {
 func TestEachCommandEvaluatesItsCondition(t *testing.T) {
 	tail := *at(2, 3)
 	for name, c := range map[string]struct {
-		condition Condition
-		code      Code
+		precondition Precondition
+		code         Code
 	}{
-		"incarnation":         {Condition{Incarnation: 2}, 0},
-		"earlier incarnation": {Condition{Incarnation: 1}, Replaced},
-		"any":                 {Condition{Match: Tag{Kind: AnyTag}}, 0},
-		"tail":                {Condition{Match: Tag{Kind: OffsetTag, Tail: tail}}, 0},
-		"earlier offset":      {Condition{Match: Tag{Kind: OffsetTag, Tail: *at(2, 0)}}, TailMoved},
-		"earlier stream":      {Condition{Match: Tag{Kind: OffsetTag, Tail: *at(1, 3)}}, TailMoved},
-		"empty":               {Condition{Match: Tag{Kind: OffsetTag}}, TailMoved},
-		"entity":              {Condition{Match: Tag{Kind: EntityTag, Tail: tail}}, 0},
-		"earlier entity":      {Condition{Match: Tag{Kind: EntityTag, Tail: *at(1, 3)}}, TailMoved},
-		"closed entity":       {Condition{Match: Tag{Kind: EntityTag, Tail: tail, Closed: true}}, TailMoved},
-		"none":                {Condition{NoneMatch: Tag{Kind: AnyTag}}, ConditionFailed},
-		"not this entity":     {Condition{NoneMatch: Tag{Kind: EntityTag, Tail: tail}}, ConditionFailed},
-		"not another entity":  {Condition{NoneMatch: Tag{Kind: EntityTag, Tail: *at(2, 1)}}, 0},
+		"incarnation":         {Precondition{Incarnation: 2}, 0},
+		"earlier incarnation": {Precondition{Incarnation: 1}, Replaced},
+		"any":                 {Precondition{Match: Tag{Kind: AnyTag}}, 0},
+		"tail":                {Precondition{Match: Tag{Kind: OffsetTag, Tail: tail}}, 0},
+		"earlier offset":      {Precondition{Match: Tag{Kind: OffsetTag, Tail: *at(2, 0)}}, TailMoved},
+		"earlier stream":      {Precondition{Match: Tag{Kind: OffsetTag, Tail: *at(1, 3)}}, TailMoved},
+		"empty":               {Precondition{Match: Tag{Kind: OffsetTag}}, TailMoved},
+		"entity":              {Precondition{Match: Tag{Kind: EntityTag, Tail: tail}}, 0},
+		"earlier entity":      {Precondition{Match: Tag{Kind: EntityTag, Tail: *at(1, 3)}}, TailMoved},
+		"closed entity":       {Precondition{Match: Tag{Kind: EntityTag, Tail: tail, Closed: true}}, TailMoved},
+		"none":                {Precondition{NoneMatch: Tag{Kind: AnyTag}}, ConditionFailed},
+		"not this entity":     {Precondition{NoneMatch: Tag{Kind: EntityTag, Tail: tail}}, ConditionFailed},
+		"not another entity":  {Precondition{NoneMatch: Tag{Kind: EntityTag, Tail: *at(2, 1)}}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, plain := range changes(tail) {
@@ -39,8 +39,8 @@ func TestEachCommandEvaluatesItsCondition(t *testing.T) {
 				r.must(text("a", "old"))
 				r.must(Delete{Name: "a"})
 				r.must(text("a", "new"))
-				before, cmd := *r.Stream("a"), WithCondition(plain, &c.condition)
-				if got := RequiredFeatureLevel(cmd); got != ConditionsFeatureLevel {
+				before, cmd := *r.Stream("a"), WithPrecondition(plain, &c.precondition)
+				if got := RequiredFeatureLevel(cmd); got != PreconditionsFeatureLevel {
 					t.Fatalf("%T requires level %d", cmd, got)
 				}
 				if c.code == 0 {
@@ -58,23 +58,23 @@ func TestEachCommandEvaluatesItsCondition(t *testing.T) {
 
 func TestConditionsOfAMissingStream(t *testing.T) {
 	r := newReplica(t)
-	exists, missing, bound := &Condition{Match: Tag{Kind: AnyTag}}, &Condition{NoneMatch: Tag{Kind: AnyTag}}, &Condition{Incarnation: 1}
+	exists, missing, bound := &Precondition{Match: Tag{Kind: AnyTag}}, &Precondition{NoneMatch: Tag{Kind: AnyTag}}, &Precondition{Incarnation: 1}
 	first := by(add("a", "x"), "p", 0, 0)
 	first.Create = &Policy{}
-	r.rejected(ConditionFailed, WithCondition(text("a", ""), exists))
-	r.rejected(Replaced, WithCondition(text("a", ""), bound))
-	r.rejected(NotFound, WithCondition(first, exists))
-	r.rejected(NotFound, WithCondition(first, bound))
+	r.rejected(ConditionFailed, WithPrecondition(text("a", ""), exists))
+	r.rejected(Replaced, WithPrecondition(text("a", ""), bound))
+	r.rejected(NotFound, WithPrecondition(first, exists))
+	r.rejected(NotFound, WithPrecondition(first, bound))
 	r.rejected(NotFound, Delete{Name: "a", If: exists})
-	if !r.must(WithCondition(first, missing)).Created || !r.must(WithCondition(first, missing)).Duplicate {
+	if !r.must(WithPrecondition(first, missing)).Created || !r.must(WithPrecondition(first, missing)).Duplicate {
 		t.Fatal("want a creation, and then a duplicate")
 	}
 	r.must(fork("f", "a", nil, 0))
 	tail := r.must(Delete{Name: "a"}).Next
-	r.rejected(ConditionFailed, WithCondition(text("a", ""), exists))
-	r.rejected(PathSoftDeleted, WithCondition(text("a", ""), missing))
-	r.rejected(TailMoved, Erase{Name: "a", If: &Condition{Match: Tag{Kind: OffsetTag}}})
-	r.must(Erase{Name: "a", If: &Condition{Match: Tag{Kind: OffsetTag, Tail: tail}}})
+	r.rejected(ConditionFailed, WithPrecondition(text("a", ""), exists))
+	r.rejected(PathSoftDeleted, WithPrecondition(text("a", ""), missing))
+	r.rejected(TailMoved, Erase{Name: "a", If: &Precondition{Match: Tag{Kind: OffsetTag}}})
+	r.must(Erase{Name: "a", If: &Precondition{Match: Tag{Kind: OffsetTag, Tail: tail}}})
 }
 
 // Two forks can have the same name and the same offsets.
@@ -87,7 +87,7 @@ func TestCreateReturnsTheIncarnationFromItsFeatureLevelOn(t *testing.T) {
 	if again := r.must(fork("a", "source", nil, 0)); out.Next != old.Next || out.Incarnation != 3 || again.Incarnation != 3 {
 		t.Fatalf("got %+v, %+v and %+v", old, out, again)
 	}
-	r.rejected(Replaced, WithCondition(add("a", "y"), &Condition{Incarnation: old.Incarnation}))
+	r.rejected(Replaced, WithPrecondition(add("a", "y"), &Precondition{Incarnation: old.Incarnation}))
 	encoded := AppendResults(nil, []Result{{Outcome: out}})
 	golden(t, "incarnation.golden", []string{"result"}, map[string][]byte{"result": encoded})
 	if got, err := DecodeResults(encoded); err != nil || !reflect.DeepEqual(got[0].Outcome, out) {
@@ -116,17 +116,17 @@ func TestHeartbeatWithIfMatch(t *testing.T) {
 
 func TestCheckEnvelopeRequiresTheLevelOfConditions(t *testing.T) {
 	for _, plain := range changes(sampleOffset) {
-		e := AppendToEnvelope(NewEnvelope(nil), WithCondition(plain, &Condition{Incarnation: 1}))
+		e := AppendToEnvelope(NewEnvelope(nil), WithPrecondition(plain, &Precondition{Incarnation: 1}))
 		if err := CheckEnvelope(e, nil); err != nil {
 			t.Fatalf("%T: %v", plain, err)
 		}
 		e[0] = PositionsFeatureLevel
 		if CheckEnvelope(e, nil) == nil {
-			t.Fatalf("level 6 accepts a %T with a condition", plain)
+			t.Fatalf("level 6 accepts a %T with a precondition", plain)
 		}
 	}
-	if _, err := DecodeCommand(appendCondition(AppendCommand(nil, Touch{"a"}), &Condition{})); err == nil {
-		t.Fatal("a Touch can have a condition")
+	if _, err := DecodeCommand(appendPrecondition(AppendCommand(nil, Touch{"a"}), &Precondition{})); err == nil {
+		t.Fatal("a Touch can have a precondition")
 	}
 }
 
@@ -135,9 +135,9 @@ func TestThePolicyInATagIsStable(t *testing.T) {
 	if got := info.PolicyHash(); got != 1758366513 {
 		t.Errorf("the hash is %d, so stored commands get other results", got)
 	}
-	want := Condition{Match: Tag{Kind: EntityTag, Closed: true, Policy: info.PolicyHash()}}
-	d := decoder{b: appendCondition(nil, &want)[1:]}
-	if got := d.condition(); got != want {
+	want := Precondition{Match: Tag{Kind: EntityTag, Closed: true, Policy: info.PolicyHash()}}
+	d := decoder{b: appendPrecondition(nil, &want)[1:]}
+	if got := d.precondition(); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

@@ -16,20 +16,20 @@ import (
 // rewindInterval is the time between two rounds of a Rescheduler.
 const rewindInterval = time.Second
 
-// rewind executes stream.RewindTime. Streams and subscriptions keep their times: the rules read
-// them through stream.Rewind.Adjust, and a Rescheduler reschedules them in small steps.
-func (t *transaction) rewind() {
+// repairClock executes stream.RepairClock. Streams and subscriptions keep their times: the rules read
+// them through stream.ClockRepairs.Adjust, and a Rescheduler reschedules them in small steps.
+func (t *transaction) repairClock() {
 	g := &t.globals
-	if t.proposedAt.Add(stream.RewindMin) >= g.Now || !g.Census.IsStarted() {
+	if t.proposedAt.Add(stream.ClockRepairMin) >= g.Now || !g.Census.IsStarted() {
 		return
 	}
-	g.Rewind, g.Now = g.Rewind.Then(g.Now, t.proposedAt), t.proposedAt
+	g.ClockRepairs, g.Now = g.ClockRepairs.Then(g.Now, t.proposedAt), t.proposedAt
 	t.sessions.rewind(g.Now, t.batch)
 }
 
 // adjust returns the time from which the age of an event with a stored time counts.
 func (t *transaction) adjust(stored stream.Time) stream.Time {
-	return t.globals.Rewind.Adjust(stored, t.globals.Now)
+	return t.globals.ClockRepairs.Adjust(stored, t.globals.Now)
 }
 
 // Rows implements stream.View.
@@ -58,16 +58,16 @@ type Rescheduler struct {
 // Run returns when ctx ends.
 func (r Rescheduler) Run(ctx context.Context) {
 	m := r.Machine
-	var done stream.Rewind
+	var done stream.ClockRepairs
 	m.repeat(ctx, rewindInterval, "repair of the time of the log failed", func() error {
-		if m.LogTime() > stream.TimeOf(r.Now()).Add(stream.RewindMin) {
+		if m.LogTime() > stream.TimeOf(r.Now()).Add(stream.ClockRepairMin) {
 			// The leader compares the times when it writes an entry, and an idle cluster writes none.
 			if err := r.Submit(ctx, stream.Probe{}); err != nil {
 				return err
 			}
 		}
 		g := m.engine.Globals()
-		if g.Rewind == done || g.Now >= g.Rewind.Peak() {
+		if g.ClockRepairs == done || g.Now >= g.ClockRepairs.Peak() {
 			return nil
 		}
 		if err := r.updateSubscriptions(ctx); err != nil {
@@ -79,7 +79,7 @@ func (r Rescheduler) Run(ctx context.Context) {
 		if err := m.sweepBlocks(ctx, math.MaxInt64, r.Submit); err != nil {
 			return err
 		}
-		done = g.Rewind
+		done = g.ClockRepairs
 		m.log.Info("streams and subscriptions follow the repaired time of the log")
 		return nil
 	})

@@ -77,7 +77,7 @@ func TestLifetimesEndOnTimeAfterTheLogWasAhead(t *testing.T) {
 		}
 		n.must(retainedForAnHour("events", "a"))
 		n.now = epoch
-		n.must(stream.RewindTime{})
+		n.must(stream.RepairClock{})
 		n.followRewinds()
 		n.now = epoch + 30*oneMinute
 		n.must(add("events", "b"))
@@ -116,7 +116,7 @@ func TestNothingExpiresEarlyAfterTheClockWasBehind(t *testing.T) {
 		n.must(session("old session"))
 		n.must(retainedForAnHour("old events", "a"))
 		n.now = epoch - oneDay
-		n.must(stream.RewindTime{})
+		n.must(stream.RepairClock{})
 		n.followRewinds()
 		n.must(session("new session"))
 		n.must(retainedForAnHour("new events", "b"))
@@ -138,7 +138,7 @@ func TestCompactionContinuesAfterTheLogWasAhead(t *testing.T) {
 		n.must(stream.Compact{Name: "s", DeleteRetention: oneHour})
 		n.must(addJSON("s", `{"type":"t","key":"l","value":1,"headers":{"operation":"insert"}}`))
 		n.now = epoch
-		n.must(stream.RewindTime{})
+		n.must(stream.RepairClock{})
 		n.followRewinds()
 		if s, _ := n.engine.Stream("s"); s.Compaction.DueAt > epoch+oneHour {
 			t.Fatalf("the next step is due after %d minutes", (s.Compaction.DueAt-epoch)/oneMinute)
@@ -163,7 +163,7 @@ func TestALeaseOfASubscriptionEndsAfterTheLogWasAhead(t *testing.T) {
 			t.Fatal(rej)
 		}
 		n.now = epoch
-		n.must(stream.RewindTime{})
+		n.must(stream.RepairClock{})
 		n.followRewinds()
 		if at, _ := n.NextTaskTime(); at != epoch+oneMinute {
 			t.Fatalf("the lease ends after %d ms, want one minute", at-epoch)
@@ -175,10 +175,10 @@ func TestASecondRewindChangesNothing(t *testing.T) {
 	n := newNode(t)
 	n.must(create("a", "x"))
 	for _, n.now = range []stream.Time{epoch - oneDay, epoch - oneDay - 5} {
-		n.must(stream.RewindTime{})
+		n.must(stream.RepairClock{})
 	}
-	want := stream.Rewind{From: epoch, To: epoch - oneDay}
-	if g := n.engine.Globals(); g.Rewind != want || g.Now != want.To {
+	want := stream.ClockRepairs{From: epoch, To: epoch - oneDay}
+	if g := n.engine.Globals(); g.ClockRepairs != want || g.Now != want.To {
 		t.Fatalf("got %+v, want %+v", g, want)
 	}
 }
@@ -202,13 +202,13 @@ func TestNothingExpiresEarlyOrNeverAfterSeveralRewinds(t *testing.T) {
 					n.now = epoch + 365*oneDay
 					n.must(create("other", "x"))
 					n.now = epoch
-					n.must(stream.RewindTime{})
+					n.must(stream.RepairClock{})
 				}
 				session := create("session", "x")
 				session.Lifetime = ttl(t, "3600")
 				n.must(session)
 				for _, n.now = range c.boots {
-					n.must(stream.RewindTime{})
+					n.must(stream.RepairClock{})
 					n.followRewinds()
 					n.now += 5 * oneMinute
 					n.must(stream.Probe{})

@@ -5,9 +5,9 @@ import (
 	"hash/crc32"
 )
 
-// Condition is what a request requires of its stream (RFC 9110 §13.1). A command with a false condition
+// Precondition is what a request requires of its stream (RFC 9110 §13.1). A command with a false precondition
 // changes nothing.
-type Condition struct {
+type Precondition struct {
 	Incarnation uint64 // Stream-Incarnation; 0 for any
 	Match       Tag    // If-Match
 	NoneMatch   Tag    // If-None-Match
@@ -43,8 +43,8 @@ const (
 	EntityTag         // the ETag of a response
 )
 
-// Check returns a rejection if the condition is false. i is nil if the stream does not exist.
-func (c *Condition) Check(i *Info) *Rejection {
+// Check returns a rejection if the precondition is false. i is nil if the stream does not exist.
+func (c *Precondition) Check(i *Info) *Rejection {
 	switch {
 	case c.Incarnation != 0 && (i == nil || !i.HasIncarnation(c.Incarnation)):
 		return &Rejection{Code: Replaced}
@@ -81,7 +81,7 @@ func (t Tag) Matches(i *Info) bool {
 }
 
 // checkState is Check for a state. c and s can be nil.
-func (c *Condition) checkState(s *State) *Rejection {
+func (c *Precondition) checkState(s *State) *Rejection {
 	switch {
 	case c == nil:
 		return nil
@@ -92,12 +92,12 @@ func (c *Condition) checkState(s *State) *Rejection {
 	return c.Check(&info)
 }
 
-// needsStream reports whether the condition is false for a missing stream. c can be nil.
-func (c *Condition) needsStream() bool { return c.checkState(nil) != nil }
+// needsStream reports whether the precondition is false for a missing stream. c can be nil.
+func (c *Precondition) needsStream() bool { return c.checkState(nil) != nil }
 
-// matching is like existing, but also checks a condition. The rejection of a missing stream comes first
+// matching is like existing, but also checks a precondition. The rejection of a missing stream comes first
 // (RFC 9110 §13.2.1).
-func (d *decision) matching(name Name, c *Condition) (*State, *Rejection) {
+func (d *decision) matching(name Name, c *Precondition) (*State, *Rejection) {
 	s, rej := d.existing(name)
 	if rej != nil {
 		return nil, rej
@@ -106,24 +106,24 @@ func (d *decision) matching(name Name, c *Condition) (*State, *Rejection) {
 }
 
 // checkCondition is checkState with the rules of the current feature level.
-func (d *decision) checkCondition(c *Condition, s *State) *Rejection {
+func (d *decision) checkCondition(c *Precondition, s *State) *Rejection {
 	if d.isReplaced(c, s) {
 		return &Rejection{Code: Replaced}
 	}
 	return c.checkState(s)
 }
 
-// isReplaced reports whether a condition, which can be nil, names another stream.
-func (d *decision) isReplaced(c *Condition, s *State) bool {
+// isReplaced reports whether a precondition, which can be nil, names another stream.
+func (d *decision) isReplaced(c *Precondition, s *State) bool {
 	if c == nil || c.Incarnation == 0 || c.Incarnation == s.Incarnation {
 		return false
 	}
 	info := s.Info()
-	return d.view.FeatureLevel() < AliasConditionFeatureLevel || !info.HasIncarnation(c.Incarnation)
+	return d.view.FeatureLevel() < AliasPreconditionFeatureLevel || !info.HasIncarnation(c.Incarnation)
 }
 
-// ConditionOf returns the condition of a command, or nil.
-func ConditionOf(cmd Command) *Condition {
+// PreconditionOf returns the precondition of a command, or nil.
+func PreconditionOf(cmd Command) *Precondition {
 	switch c := cmd.(type) {
 	case Create:
 		return c.If
@@ -143,38 +143,38 @@ func ConditionOf(cmd Command) *Condition {
 	return nil
 }
 
-// WithCondition returns a command with another condition, or nil if the command cannot have one.
-func WithCondition(cmd Command, condition *Condition) Command {
+// WithPrecondition returns a command with another precondition, or nil if the command cannot have one.
+func WithPrecondition(cmd Command, precondition *Precondition) Command {
 	switch c := cmd.(type) {
 	case Create:
-		c.If = condition
+		c.If = precondition
 		return c
 	case Append:
-		c.If = condition
+		c.If = precondition
 		return c
 	case Delete:
-		c.If = condition
+		c.If = precondition
 		return c
 	case Trim:
-		c.If = condition
+		c.If = precondition
 		return c
 	case Erase:
-		c.If = condition
+		c.If = precondition
 		return c
 	case SetPolicy:
-		c.If = condition
+		c.If = precondition
 		return c
 	case SetLabels:
-		c.If = condition
+		c.If = precondition
 		return c
 	}
 	return nil
 }
 
-// tagCondition begins the Condition, which is the last optional field of a command.
+// tagCondition begins the Precondition, which is the last optional field of a command.
 const tagCondition = 32
 
-func appendCondition(b []byte, c *Condition) []byte {
+func appendPrecondition(b []byte, c *Precondition) []byte {
 	b = binary.AppendUvarint(append(b, tagCondition), c.Incarnation)
 	for _, t := range [...]Tag{c.Match, c.NoneMatch} {
 		b = append(b, byte(t.Kind))
@@ -191,8 +191,8 @@ func appendCondition(b []byte, c *Condition) []byte {
 	return b
 }
 
-func (d *decoder) condition() Condition {
-	return Condition{Incarnation: d.uvarint(), Match: d.tag(), NoneMatch: d.tag()}
+func (d *decoder) precondition() Precondition {
+	return Precondition{Incarnation: d.uvarint(), Match: d.tag(), NoneMatch: d.tag()}
 }
 
 func (d *decoder) tag() Tag {

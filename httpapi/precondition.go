@@ -17,7 +17,7 @@ import (
 // If-Unmodified-Since is ignored, because a stream has no Last-Modified (§13.1.4).
 
 // streamAndCondition returns the stream of a request and its condition, which is nil if there is none.
-func (s *Server) streamAndCondition(c *request.Context) (stream.Name, *stream.Condition, error) {
+func (s *Server) streamAndCondition(c *request.Context) (stream.Name, *stream.Precondition, error) {
 	name, err := c.StreamName()
 	if err != nil {
 		return "", nil, err
@@ -26,15 +26,15 @@ func (s *Server) streamAndCondition(c *request.Context) (stream.Name, *stream.Co
 	return name, optionalCondition(condition), err
 }
 
-func optionalCondition(c stream.Condition) *stream.Condition {
-	if c == (stream.Condition{}) {
+func optionalCondition(c stream.Precondition) *stream.Precondition {
+	if c == (stream.Precondition{}) {
 		return nil
 	}
 	kept := c // Only a request with a condition allocates.
 	return &kept
 }
 
-// parseAppendCondition sets the condition of an append. An offset and * need no stream.Condition, so they are
+// parseAppendCondition sets the condition of an append. An offset and * need no stream.Precondition, so they are
 // atomic at each feature level: an append to a missing stream fails anyway, unless a rule lets it create one.
 // performAppend handles the offset of a heartbeat.
 func (s *Server) parseAppendCondition(r *request.Context, cmd *stream.Append) error {
@@ -54,7 +54,7 @@ func (s *Server) parseAppendCondition(r *request.Context, cmd *stream.Append) er
 //
 // A command has one tag for each header. Of a list, the tag that matches the current state decides. The others
 // describe earlier states or other streams, so they cannot become true before the command is applied.
-func (s *Server) parseCondition(c *request.Context, name stream.Name) (condition stream.Condition, err error) {
+func (s *Server) parseCondition(c *request.Context, name stream.Name) (condition stream.Precondition, err error) {
 	r, h := c.Request(), c.Fields()
 	if condition.Incarnation, err = parseIncarnation(h); err != nil {
 		return condition, err
@@ -210,7 +210,7 @@ func parseOffsetTag(text string) (tag stream.Tag, ok bool) {
 
 // readCondition returns the function that evaluates the condition of a read with its chunk. The ETag of this chunk
 // matches too.
-func readCondition(h http.Header, condition stream.Condition, t tagging) func(stream.Chunk) error {
+func readCondition(h http.Header, condition stream.Precondition, t tagging) func(stream.Chunk) error {
 	return func(chunk stream.Chunk) error {
 		match, own, remaining := h[header.IfMatch], t.chunkETag(&chunk), condition
 		if len(h[header.ExpectedOffset]) == 0 && (matchesETag(match, own) || matchesETag(match, t.codings.of(&chunk).etag(own))) {

@@ -5,52 +5,52 @@ import (
 	"time"
 )
 
-// RewindMin is the time by which the log must be ahead before RewindTime has an effect. The clocks
+// ClockRepairMin is the time by which the log must be ahead before RepairClock has an effect. The clocks
 // catch up with a smaller difference.
-const RewindMin = 10 * time.Second
+const ClockRepairMin = 10 * time.Second
 
-// RewindTime sets the time of the log back to the time of its envelope. It is the only way in which
+// RepairClock sets the time of the log back to the time of its envelope. It is the only way in which
 // this time decreases. It changes no stream.
 //
 // Bound: SessionsMax sessions.
-type RewindTime struct{}
+type RepairClock struct{}
 
-func (RewindTime) kind() commandKind { return kindRewindTime }
-func (RewindTime) streamName() Name  { return "" }
+func (RepairClock) kind() commandKind { return kindRepairClock }
+func (RepairClock) streamName() Name  { return "" }
 
-// EnvelopeRewinds reports whether an envelope contains RewindTime.
-func EnvelopeRewinds(envelope []byte) bool {
+// EnvelopeRepairsClock reports whether an envelope contains RepairClock.
+func EnvelopeRepairsClock(envelope []byte) bool {
 	_, rest, err := ParseHeader(envelope)
 	for err == nil && len(rest) > 0 {
 		var command []byte
-		if command, rest, err = cutCommand(rest); len(command) > 0 && commandKind(command[0]) == kindRewindTime {
+		if command, rest, err = cutCommand(rest); len(command) > 0 && commandKind(command[0]) == kindRepairClock {
 			return true
 		}
 	}
 	return false
 }
 
-// EarlierRewinds is the number of steps that a Rewind keeps in addition to the last one.
-const EarlierRewinds = 3
+// EarlierClockRepairs is the number of steps that a clock repair keeps in addition to the last one.
+const EarlierClockRepairs = 3
 
-// RewindStep is one step back of the time of the log.
-type RewindStep struct{ From, To Time }
+// ClockRepair is one step back of the time of the log.
+type ClockRepair struct{ From, To Time }
 
-// Rewind contains the steps back of the time of the log. The zero value means that there was none.
+// ClockRepairs contains the steps back of the time of the log. The zero value means that there was none.
 //
 // A node cannot tell whether the clocks were ahead before the step, or are behind since then. Adjust
 // gives stored times a meaning with which nothing expires early in both cases.
-type Rewind struct {
-	From, To Time                       // the last step
-	Earlier  [EarlierRewinds]RewindStep // oldest first; unused elements are zero
+type ClockRepairs struct {
+	From, To Time                             // the last step
+	Earlier  [EarlierClockRepairs]ClockRepair // oldest first; unused elements are zero
 }
 
 // Then returns r with a further step. The earlier steps remain separate: one step with the highest From
 // would protect nothing from a slow clock for as long as a fast clock was once ahead.
-func (r Rewind) Then(from, to Time) Rewind {
-	steps := append(r.Earlier[:], RewindStep{r.From, r.To})
+func (r ClockRepairs) Then(from, to Time) ClockRepairs {
+	steps := append(r.Earlier[:], ClockRepair{r.From, r.To})
 	// The oldest step that the log has passed is dropped, or else the shortest one.
-	drop := slices.IndexFunc(steps, func(s RewindStep) bool { return s.From <= to })
+	drop := slices.IndexFunc(steps, func(s ClockRepair) bool { return s.From <= to })
 	if drop < 0 {
 		drop = 0
 		for i, s := range steps {
@@ -59,16 +59,16 @@ func (r Rewind) Then(from, to Time) Rewind {
 			}
 		}
 	}
-	next := Rewind{From: from, To: to}
+	next := ClockRepairs{From: from, To: to}
 	for i, s := range slices.Delete(steps, drop, drop+1) {
 		// A clock that jumps to s.From also skips the times since the new step.
-		next.Earlier[i] = RewindStep{s.From, min(s.To, to)}
+		next.Earlier[i] = ClockRepair{s.From, min(s.To, to)}
 	}
 	return next
 }
 
 // Peak returns the latest time from which the log was set back.
-func (r Rewind) Peak() Time {
+func (r ClockRepairs) Peak() Time {
 	peak := r.From
 	for _, s := range r.Earlier {
 		peak = max(peak, s.From)
@@ -85,9 +85,9 @@ func (r Rewind) Peak() Time {
 //
 // Stored times of appends can decrease at a step. An append is nevertheless at least as old as each
 // later one, so that retention can remove all appends before one that is old enough.
-func (r Rewind) Adjust(stored, now Time) Time {
+func (r ClockRepairs) Adjust(stored, now Time) Time {
 	switch {
-	case r == Rewind{}:
+	case r == ClockRepairs{}:
 		return stored
 	case stored > now:
 		return r.To
@@ -95,11 +95,11 @@ func (r Rewind) Adjust(stored, now Time) Time {
 	for _, s := range r.Earlier {
 		stored = s.skip(stored, now)
 	}
-	return RewindStep{r.From, r.To}.skip(stored, now)
+	return ClockRepair{r.From, r.To}.skip(stored, now)
 }
 
 // skip returns From for a time within the step, once the log has reached From again.
-func (s RewindStep) skip(stored, now Time) Time {
+func (s ClockRepair) skip(stored, now Time) Time {
 	if now >= s.From && stored >= s.To {
 		return max(stored, s.From)
 	}
@@ -108,8 +108,8 @@ func (s RewindStep) skip(stored, now Time) Time {
 
 // AdjustState returns s, or a copy with adjusted times. It only postpones a deadline: nodes serve a
 // stream without the log until its stored deadline.
-func (r Rewind) AdjustState(s *State, now Time) *State {
-	if s == nil || r == (Rewind{}) {
+func (r ClockRepairs) AdjustState(s *State, now Time) *State {
+	if s == nil || r == (ClockRepairs{}) {
 		return s
 	}
 	if s.Lifetime.kind == lifetimeTTL && s.Deadline != 0 {
@@ -130,7 +130,7 @@ func (r Rewind) AdjustState(s *State, now Time) *State {
 	return s
 }
 
-// Reschedule returns the commands that bring forward what a stream has scheduled before a Rewind:
+// Reschedule returns the commands that bring forward what a stream has scheduled before a clock repair:
 // the end of its TTL, the next trim, and the next step of compaction.
 func (s *State) Reschedule(name Name, now Time, compact Compact) (commands []Command) {
 	if s.Lifetime.kind == lifetimeTTL && s.Deadline > s.Lifetime.deadline(now) &&

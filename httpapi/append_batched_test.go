@@ -198,7 +198,7 @@ func TestRejectedPartsAndBodiesCountForRates(t *testing.T) {
 	}
 }
 
-func TestASharedRequestClaimsTheMemoryOfItsPartsFirst(t *testing.T) {
+func TestABatchedRequestClaimsTheMemoryOfItsPartsFirst(t *testing.T) {
 	n, p := openParts(t, "a")
 	s := serveSharing(n, httpapi.Config{InFlightBytesMax: 1 << 20})
 	do(s, "POST", "/v1/appends", "[{}"+strings.Repeat(",{}", 255)+"]").want(t, 503)
@@ -263,7 +263,7 @@ func TestAPartReportsAnUnknownOutcome(t *testing.T) {
 	wantResults(t, share(t, serveSharing(n, httpapi.Config{}), p), "503 OUTCOME_UNKNOWN")
 }
 
-func TestAnInvalidSharedRequestWritesNothing(t *testing.T) {
+func TestAnInvalidBatchedRequestWritesNothing(t *testing.T) {
 	n, p := openParts(t, "a")
 	s, submitted := serveSharing(n, httpapi.Config{}), len(n.submitted)
 	valid := `{"stream":"a","producer_id":"p","producer_epoch":0,"producer_seq":1,"content_type":"text/plain","body":"b",` +
