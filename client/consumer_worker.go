@@ -276,7 +276,8 @@ func (w *worker) explainRefusal(err error) error {
 	remedy := "let proxies and authorisation services pass this route, and give the credential the scope subscribe"
 	// Only an administrator gets 404 for a deleted subscription, and others get 403.
 	if isMissing := errors.Is(err, ErrNotFound) && !isUnrouted(err); isMissing || w.hasResponse {
-		remedy = "the subscription was deleted, or the credential lost access; restart the consumer to create it again"
+		remedy = "the subscription was deleted, or the credential lost access; " +
+			"restart the consumer to create it again, but a new subscription repeats all stored messages, or skips them with FromNow"
 	}
 	route := strings.TrimPrefix(w.url, w.client.base) + "/fetch" // The base can contain a password.
 	return fmt.Errorf("%w (POST …/%s): %s (%w)", errFetchRefused, route, remedy, err)

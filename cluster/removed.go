@@ -63,7 +63,7 @@ func (e *exclusion) observeCluster(clusterID, from string) {
 	if leader := e.group.Leader().ID; leader != "" {
 		if _, isReported := e.reported.LoadOrStore(clusterID, true); !isReported {
 			e.log.Error("a recovery has created a new cluster, but the old cluster of this node still has a leader; "+
-				"stop one of the two clusters",
+				"stop one of the two clusters, and keep its data, because the other one lacks its writes since the recovery",
 				"from", from, "its_cluster", clusterID, "cluster", own, "leader", leader, "condition", conditions.OldClusterRuns.Name)
 		}
 		e.conditions.Report(conditions.OldClusterRuns, conditions.Fault{

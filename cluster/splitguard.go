@@ -28,7 +28,8 @@ var (
 	ErrSplitUnknown = &CheckError{"STARTING", "this node was restored or recovered, and is checking its join addresses for another cluster"}
 	ErrSplit        = &CheckError{"NOT_READY", "this node was restored or recovered, and serves no clients while another cluster " +
 		"answers at its join addresses; to keep this node's data, stop the other nodes and restart them with empty data " +
-		"directories; to keep theirs, do that with this node; to run both clusters, correct --join"}
+		"directories; to keep theirs, do that with this node; either choice loses the writes that only the emptied nodes have; " +
+		"to run both clusters, correct --join"}
 )
 
 // splitGuard keeps the first node of a restored or recovered cluster out of service while its join addresses answer for

@@ -61,7 +61,7 @@ var defaultMessages = [codeEnd]string{
 	Malformed:   "the request is malformed",
 	NameTooLong: "the stream name is too long",
 	InvalidOffset: "this stream did not return this offset; " +
-		"read from -1 or from a Stream-Next-Offset",
+		"read from a Stream-Next-Offset, or from -1, which can repeat messages",
 	InvalidJSON: "the body is not valid JSON; the content type of the stream is application/json",
 	EmptyBody:   "the body is empty; send data, or Stream-Closed: true to close the stream",
 	EmptyArray:  "the body is an empty JSON array; send at least one element",

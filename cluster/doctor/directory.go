@@ -41,7 +41,7 @@ func checkDirectories(x Examination) (results []result) {
 		}
 		if d.Damage != nil {
 			results = append(results, critical("", "%s: %v", d.Path, d.Damage).
-				withFix("stop the node, run `mainstem recover resync --data-dir %s --yes`, and start it with --join", shell.Quote(d.Path)))
+				withFix("%s", resyncFix(shell.Quote(d.Path))))
 		}
 		free := 100 * d.Free / max(1, d.Total)
 		r := okay("%s: %d%% of the disk is free", d.Path, free).withFix("free disk space, or enlarge the volume")

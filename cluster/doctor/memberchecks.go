@@ -13,9 +13,14 @@ func memberChecks() []check {
 		{name: "damage", needs: everyStatus, run: ofVoters(checkDamage),
 			ok:   "no node has found damaged data so far; each one verifies its files once per storage.scrub_interval",
 			risk: "a damaged node serves no reads, and the cluster tolerates one failure less",
-			fix: "stop the node, run `mainstem recover resync --data-dir DIRECTORY --yes` with its data directory, " +
-				"and start it with --join: docs/runbooks/CorruptionDetected.md"},
+			fix:  resyncFix("DIRECTORY")},
 	}
+}
+
+// resyncFix omits --yes, because the dry run tells the operator to check the quorum first.
+func resyncFix(dir string) string {
+	return "stop the node, run `mainstem recover resync --data-dir " + dir + "` and follow its advice, and start the node " +
+		"with --join; re-syncing a majority of the voters loses the data that only they have: docs/runbooks/CorruptionDetected.md"
 }
 
 func checkSettings(x Examination) (results []result) {

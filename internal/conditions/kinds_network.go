@@ -38,6 +38,7 @@ var (
 	OldClusterRuns = declare(Kind{Name: "old_cluster_runs", Check: "leader", Severity: Critical,
 		Summary: "a recovery has created a new cluster, but the old cluster of this node still has a leader",
 		Risk:    "both clusters accept writes, so clients get different data from different nodes",
-		Fix:     "stop one of the two clusters", IsLoggedByPart: true,
-		Runbook: "Network", Ends: "two minutes after the last contact with the new cluster", Lasts: 2 * time.Minute})
+		Fix:     "stop one of the two clusters, and keep its data, because the other one lacks its writes since the recovery",
+		Runbook: "Network", IsLoggedByPart: true,
+		Ends: "two minutes after the last contact with the new cluster", Lasts: 2 * time.Minute})
 )

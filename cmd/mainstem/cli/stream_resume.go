@@ -52,7 +52,7 @@ func loadTransfer(path string, start transfer) (transfer, error) {
 	if begin != start {
 		return start, fmt.Errorf("--resume %s belongs to another transfer, or the input has changed: stream %s, "+
 			"file %s of %d bytes, batch size %d, lines %v, epoch %d; "+
-			"use the same values, or another file and a higher --epoch",
+			"use the same values, or another file and a higher --epoch, which appends the whole input and so repeats any part that is stored",
 			path, saved.Stream, saved.File, saved.Size, saved.BatchBytes, saved.Lines, saved.Epoch)
 	}
 	return saved, nil

@@ -166,7 +166,7 @@ function classify(status: number, reason: string | undefined): [typeof MainstemE
   if (status === 403) return [PermissionError, ""]
   if (reason === "NO_ROUTE" || (!reason && (status === 404 || status === 405))) return [WrongUrlError, urlRemedy]
   if (status === 404 || reason === "STREAM_GONE") return [NotFoundError, "Check the name, or create the stream."]
-  if (status === 410) return [GoneError, 'Read again from "start".']
+  if (status === 410) return [GoneError, 'Read again from "start", which can repeat messages.']
   if (status === 408 || status === 429) return [UnavailableError, ""]
   if (status >= 500) return [UnavailableError, "Run mainstem doctor."]
   return [InvalidRequestError, ""]

@@ -119,7 +119,10 @@ export class Worker implements Owner {
       if (!(cause instanceof NotFoundError || cause instanceof PermissionError)) throw cause
       const { status, reason } = cause
       const text = `The subscription ${this.#consumer.name} was deleted, or the token lost access (status ${status}).`
-      throw new NotFoundError(`${text} Restart the consumer to create it again.`, { status, reason, cause })
+      const remedy =
+        "Restart the consumer to create it again. " +
+        'A new subscription repeats all stored messages, or skips them with from: "now".'
+      throw new NotFoundError(`${text} ${remedy}`, { status, reason, cause })
     } finally {
       signal?.removeEventListener("abort", stop)
       this.#requests.abort()

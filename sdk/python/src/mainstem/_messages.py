@@ -57,7 +57,8 @@ def decode(data: bytes, **parsers: Any) -> Any:
             # Python refuses an integer with thousands of digits. JavaScript reads it as infinity.
             return json.loads(data, parse_int=lambda digits: int(digits) if len(digits) < 640 else float(digits))
     except RecursionError:
-        raise InvalidRequestError("A message is nested too deeply for Python. Read from a later position.") from None
+        remedy = "To skip it, read from a later position."
+        raise InvalidRequestError(f"A message is nested too deeply for Python. {remedy}") from None
 
 
 def is_one(value: object) -> bool:

@@ -93,6 +93,7 @@ class Worker:
                 raise
             text = f"The subscription {self.consumer.name} was deleted, or the token lost access"
             text += f" (status {cause.status}). Restart the consumer to create it again."
+            text += " A new subscription repeats all stored messages, or skips them if it starts now."
             raise NotFoundError(text, status=cause.status, reason=cause.reason) from cause
         finally:
             for request in self._requests:
