@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"mainstem/client"
 	"mainstem/test/tiers"
 )
 
@@ -210,4 +211,36 @@ func TestTheRemedyForADamagedNewestBackupSaysWhatIsLost(t *testing.T) {
 	}
 	works(t, from, "", "", append(restore, "--backup", remedy[1])...)
 	wantStreamData(t, from, "restored/s", "old")
+}
+
+func TestTheRemediesForANameThatOccursTwice(t *testing.T) {
+	tiers.Require(t, tiers.CI)
+	const entry = `{"name":"s","config":{"content_type":"application/octet-stream"},"messages":[{"data_base64":%q}],"closed":false}`
+	file := fmt.Sprintf(`{"format_version":1,"streams":[`+entry+","+entry+"]}", "MQ==", "Mg==")
+	for flag, want := range map[string]string{"--on-conflict=skip": "1", "--on-conflict=replace": "2"} {
+		_, to := dev(t, "--storage-mode=memory")
+		wantFailure(t, to, file, []string{"import"}, "skip copies only the first stream", "replace only the last one")
+		works(t, to, file, "", "import", flag)
+		wantStreamData(t, to, "s", want)
+	}
+}
+
+func TestTheRemedyForAFailedReplayCheckDeliversTheCopy(t *testing.T) {
+	tiers.Require(t, tiers.CI)
+	_, base := dev(t, "--storage-mode=memory")
+	streamRequest(t, "PUT", base+"/orders/1", `["a"]`, "Content-Type", copyJSON)
+	file := works(t, base, "", "", "export")
+	consumer := startWorker(t, base, false, client.ConsumeOptions{})
+	consumer.await(t, "a")
+	streamRequest(t, "DELETE", base+"/orders/1", "")
+	via := intercepted(t, base, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+		if strings.Contains(r.URL.Path, "__ds") {
+			w.WriteHeader(http.StatusForbidden)
+			return
+		}
+		server.ServeHTTP(w, r)
+	})
+	wantFailure(t, via, file, []string{"import"}, "--on-replay deliver omits this check, so workers can repeat messages")
+	works(t, via, file, "imported 1 stream", "import", "--on-replay=deliver")
+	consumer.await(t, "a a")
 }

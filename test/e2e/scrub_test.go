@@ -63,6 +63,11 @@ func TestScrubFindsDamage(t *testing.T) {
 		"mainstem recover resync --data-dir "+victim.Dir) {
 		t.Fatalf("start with damaged data: exit code %d\n%s", code, victim.Log())
 	}
+	report, _, _ := tryCommand(t, "doctor", "--data-dir", victim.Dir, "--url", c.Leader().URL())
+	if !strings.Contains(strings.Join(strings.Fields(report), " "), "`mainstem recover resync --data-dir "+victim.Dir+"`") {
+		t.Fatalf("doctor does not recommend the dry run:\n%s", report)
+	}
+	mustFail(t, "other members have a quorum, and add --yes", "recover", "resync", "--data-dir", victim.Dir)
 	runCommand(t, "recover", "resync", "--data-dir", victim.Dir, "--yes")
 	victim.Start()
 	victim.WaitReady()

@@ -107,6 +107,28 @@ func TestVerifyAndCopyFindDamageInAHeldObject(t *testing.T) {
 	runCommand(t, "tier", "copy", a.folder, other)
 }
 
+// The runbook TierDamaged advises a trim or a delete if there is no copy of an object.
+func TestTheRemediesForLostObjectsEndTheDamage(t *testing.T) {
+	tiers.Require(t, tiers.Release)
+	a := startArchive(t, 1)
+	n := a.Nodes[0]
+	objects, _ := filepath.Glob(filepath.Join(a.folder, "*", "objects", "*"))
+	for _, object := range objects {
+		a.must(os.Remove(object))
+	}
+	mustFail(t, "TierDamaged.md", "tier", "verify", "--url", n.URL())
+	head, err := n.Client().Head("b", nil)
+	a.accepted(head, err)
+	a.accepted(n.Client().Append("b", harness.Headers("Content-Type", text), "kept"))
+
+	a.run("stream", "trim", "b", head.Header.Get("Stream-Next-Offset"))
+	a.run("stream", "delete", "a", "fork")
+	a.want, a.stored = map[string]string{"b": "kept"}, uint64(len("kept"))
+	a.wait("no stream refers to a lost object", func(s wire.TierStatus) bool { return s.ArchivedBytes <= a.stored })
+	a.run("tier", "verify")
+	a.check("")
+}
+
 func TestARestoredClusterDoesNotClaimAWrongStore(t *testing.T) {
 	tiers.Require(t, tiers.Release)
 	a, where, wrong := startArchive(t, 1), t.TempDir(), t.TempDir()
