@@ -112,7 +112,7 @@ func New(cfg Config) (*Client, error) {
 		}
 		transport.DialContext = dialer.DialContext
 		// Without pings, each repetition of a request would use the same dead HTTP/2 connection.
-		transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: liveSilenceMax, PingTimeout: liveSilenceMax}
+		transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: liveSilenceMax - pingTimeout, PingTimeout: pingTimeout}
 		c.http = &http.Client{Transport: transport}
 	}
 	if c.http.CheckRedirect == nil {

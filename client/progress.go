@@ -24,6 +24,9 @@ const (
 	// liveSilenceMax replaces silenceMax for a live read. By default, a node sends a comment in SSE every 15 s, and ends
 	// a long-poll after 30 s.
 	liveSilenceMax = 45 * time.Second
+	// pingTimeout is the part of liveSilenceMax in which an HTTP/2 ping waits for its reply. On a slow link, it queues
+	// behind the hidden bytes of an upload.
+	pingTimeout = 30 * time.Second
 
 	// The buffers of both sides hide the progress of the last bytes of an upload. These bytes get the time that a very
 	// slow link needs.
