@@ -12,7 +12,7 @@ from .._tasks import is_set_within, keep
 from .._writer import BACKLOG_BYTES_MAX, InnerWriter
 from ..errors import MainstemError
 from ._response import AI_SDK, App, Client, Message, Receive, Scope, Send, texts_of
-from ._stream import AnswerStream, Replay, is_removed
+from ._stream import FINISHED, AnswerStream, Replay, is_removed
 
 logger = logging.getLogger("mainstem.asgi")
 _STORED_HEADERS = ("content-type", "content-encoding", AI_SDK)
@@ -159,7 +159,7 @@ class Answer:
         self._is_ending = True
         try:
             if (writer := self._writer) and not writer.error:
-                closing = keep(asyncio.create_task(writer.close(failed=bool(end))))
+                closing = keep(asyncio.create_task(writer.close(labels=None if end else FINISHED, failed=bool(end))))
                 closing.add_done_callback(lambda task: task.cancelled() or task.exception())
                 await asyncio.wait([closing], timeout=_times.END_SECONDS)
         finally:

@@ -15,6 +15,10 @@ from .._writer import InnerWriter
 from ..errors import ClosedError, ConflictError, MainstemError, NotFoundError, WriterFailedError
 from ._response import Client
 
+# Only the worker removes this label, so an answer that anyone else has closed never looks complete.
+_UNFINISHED = "unfinished"
+FINISHED = {_UNFINISHED: ""}
+
 
 @dataclass(frozen=True)
 class AnswerStream:
@@ -25,7 +29,8 @@ class AnswerStream:
 
     async def create(self, head: dict[str, Any]) -> InnerWriter:
         """Replaces the earlier answer. Of two concurrent requests, the one that comes last remains."""
-        arguments = self.name, None, self.lease_seconds, self.ttl_seconds, None, None, "application/octet-stream"
+        labels = {_UNFINISHED: "true"}
+        arguments = self.name, None, self.lease_seconds, self.ttl_seconds, labels, None, "application/octet-stream"
         create = self.mainstem._prepare_writer(InnerWriter, *arguments, first=json.dumps(head).encode() + b"\n")
         while True:
             await self.mainstem.delete(self.name)
@@ -91,7 +96,7 @@ class Replay:
             if is_removed(error):
                 return "stopped"
             raise
-        return "stopped" if info and "stopped" in info.labels else None
+        return "stopped" if info and info.labels.keys() & {"stopped", _UNFINISHED} else None
 
     async def aclose(self) -> None:
         await self._batches.aclose()

@@ -84,6 +84,15 @@ async def test_stop_or_next_request_ends_the_route(wrap: Any, is_replaced: bool)
     assert (model.runs, model.background_tasks) == (["interrupted"], 1)
 
 
+async def test_answer_that_another_client_closes_is_stopped(wrap: Any, client: Mainstem, name: str) -> None:
+    model = Model(2)
+    asked = await with_tokens(ask(wrap(chat_app(model))), 2)
+    tab = await with_tokens(Call(wrap(), RESUME), 2)
+    await send_to_node("POST", client.url(f"{name}/ada/%2Fchat/a/response"), {"Stream-Closed": "true"})
+    assert b"event: stopped" in (await tab).body
+    assert (await asked).body == (await Call(wrap(), RESUME)).body == tab.body
+
+
 @pytest.mark.parametrize("is_replacing", [False, True])
 async def test_response_waits_for_two_requests(wrap: Any, proxy: Proxy, connect: Connect, is_replacing: bool) -> None:
     waited_for = []
