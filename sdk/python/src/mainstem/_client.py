@@ -1,6 +1,7 @@
 """The client for asyncio."""
 
 import asyncio
+import os
 import uuid
 from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import aclosing, suppress
@@ -47,9 +48,11 @@ class Deletion:
 
 
 class _Local:
-    """The state of a client in one event loop. A forked process has another loop, and so its own producers."""
+    """The state of a client in one event loop of one process."""
 
     def __init__(self, cluster: Cluster) -> None:
+        # A forked process can inherit the loop. With its parent's producers, its appends would count as retries.
+        self.pid = os.getpid()
         self.connection = Connection(cluster)
         self.sharing = Sharing(self.connection)
         self.webhooks = WebhookVerifier(self.connection)
@@ -972,7 +975,7 @@ class Mainstem:
     def _local(self) -> _Local:
         loop = asyncio.get_running_loop()
         local = self._locals.get(loop)
-        if not local or local.connection.is_closed:
+        if not local or local.connection.is_closed or local.pid != os.getpid():
             for other in self._locals.copy():
                 if other.is_closed():
                     self._locals.pop(other, None)

@@ -179,6 +179,26 @@ threading.Thread(target=outlive_the_main_thread).start()
     assert list(client.messages(name, live=False)) == ["parent", "child", "again", "late"]
 
 
+def test_workers_that_inherit_an_event_loop_lose_no_append(
+    client: blocking.Mainstem, cluster: Cluster, name: str
+) -> None:
+    program = f"""
+import asyncio, os
+from mainstem import Mainstem
+client, loop = Mainstem({cluster.urls}, token="{cluster.api_key}"), asyncio.new_event_loop()
+loop.run_until_complete(client.append("{name}", "parent", create=True))
+for worker in range(3):
+    if os.fork() == 0:
+        loop.run_until_complete(client.append("{name}", worker))
+        os._exit(0)
+    assert os.wait()[1] == 0
+loop.run_until_complete(client.append("{name}", "again"))
+loop.run_until_complete(client.aclose())
+"""
+    subprocess.run([sys.executable, "-c", program], check=True, timeout=200)
+    assert list(client.messages(name, live=False)) == ["parent", 0, 1, 2, "again"]
+
+
 def test_a_read_ends_after_its_timeout(client: blocking.Mainstem, name: str) -> None:
     client.append(name, "a", create=True)
     offset = next(client.read(name, timeout_seconds=90)).offset
