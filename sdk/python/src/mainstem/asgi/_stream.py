@@ -82,14 +82,15 @@ class Replay:
         """Sends the body without its first `skip` bytes, and returns the interruption that has ended it, if any."""
         batch, data, name = self._first, self._data, self._stream.name
         try:
-            await client.write(data[skip:])
             while not batch.closed:
+                await client.write(data[skip:])
                 skip = max(0, skip - len(data))
                 batch = await anext(self._batches)
                 data = b"".join(batch.messages)
-                await client.write(data[skip:])
-            check_end(batch, name)
+            # While a slow client takes the last bytes, the next answer can replace the stream and its labels.
             info = await self._stream.mainstem.info(name)
+            await client.write(data[skip:])
+            check_end(batch, name)
         except WriterFailedError:
             return "incomplete"
         except MainstemError as error:

@@ -309,6 +309,24 @@ async def test_slow_stop_spares_the_next_answer(wrap: Any, proxy: Proxy, connect
     assert numbers((await calls[0]).body) == [*range(10)]
 
 
+async def test_slow_client_learns_of_a_stop_after_the_next_answer_has_begun(wrap: Any) -> None:
+    asked = await with_tokens(ask(wrap(chat_app(Model(2)))), 2)
+    await with_tokens(Call(wrap(), RESUME), 2)
+    await Call(wrap(), STOP)
+    await asked
+
+    async def slow(scope: Any, receive: Any, send: Any) -> None:
+        async def send_after_the_next_answer(message: Any) -> None:
+            if message.get("more_body"):
+                await ask(wrap(streaming([b"data: <7>\n\n"])))
+            await send(message)
+
+        await wrap()(scope, receive, send_after_the_next_answer)
+
+    resumed = await Call(slow, RESUME)
+    assert numbers(resumed.body) == [0, 1] and b"event: stopped" in resumed.body
+
+
 async def test_events_get_ids_that_can_resume_them(wrap: Any) -> None:
     asked = await ask(wrap(streaming([b"\ni", b"d: own\r\ndata: <0>\n\n", b"id: own\n\n"])))
     assert last_of(asked)["last-event-id"].endswith(".1")
