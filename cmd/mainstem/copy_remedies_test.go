@@ -1,7 +1,9 @@
 package main
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -13,6 +15,7 @@ import (
 	"testing"
 
 	"mainstem/client"
+	"mainstem/cmd/mainstem/cli"
 	"mainstem/test/tiers"
 )
 
@@ -243,4 +246,32 @@ func TestTheRemedyForAFailedReplayCheckDeliversTheCopy(t *testing.T) {
 	wantFailure(t, via, file, []string{"import"}, "--on-replay deliver omits this check, so workers can repeat messages")
 	works(t, via, file, "imported 1 stream", "import", "--on-replay=deliver")
 	consumer.await(t, "a a")
+}
+
+func TestTheRemedyForAnInterruptedCopyIsToRepeatIt(t *testing.T) {
+	_, from := dev(t)
+	_, to := dev(t)
+	streamRequest(t, "PUT", from+"/s", "1")
+	file := works(t, from, "", "", "export")
+	for _, c := range []struct{ command, server, interruptedAt string }{
+		{"export", from, "offset="}, {"import", to, "delivering="},
+	} {
+		ctx, interrupt := context.WithCancel(t.Context())
+		via := intercepted(t, c.server, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+			if !strings.Contains(r.URL.RawQuery, c.interruptedAt) {
+				server.ServeHTTP(w, r)
+				return
+			}
+			interrupt()
+			<-r.Context().Done()
+		})
+		var notes strings.Builder
+		code := run(ctx, cli.Invocation{Args: []string{c.command, "--url", via},
+			Stdin: strings.NewReader(file), Stdout: io.Discard, Stderr: &notes})
+		interrupt()
+		if got := notes.String(); code != 1 || !strings.Contains(got, "incomplete; repeat the command") || strings.Contains(got, "--on-replay") {
+			t.Errorf("%s: got exit %d and %q, want only the advice to repeat the command", c.command, code, got)
+		}
+	}
+	works(t, to, file, "", "import")
 }

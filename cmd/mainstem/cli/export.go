@@ -68,7 +68,9 @@ func newExportCommand(in Invocation) *cobra.Command {
 		Example: "  mainstem export --output streams.json\n" +
 			"  mainstem export --prefix room/ | gzip > rooms.json.gz",
 		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return e.run(cmd.Context()) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return explainInterruption(cmd.Context(), e.run(cmd.Context()), "the export is incomplete; repeat the command")
+		},
 	}
 	e.addFlags(cmd)
 	cmd.Flags().BoolVar(&e.json, "json", false, "with --output, print the result as JSON; the export itself is always JSON")
@@ -102,6 +104,14 @@ func (e *exporter) run(ctx context.Context) (err error) {
 	e.json = e.json && e.output != "" // The standard output contains only the export.
 	return e.printResult(map[string]any{"streams": e.file.Streams(), "messages": e.messages},
 		"exported %d streams with %d messages", e.file.Streams(), e.messages)
+}
+
+// explainInterruption adds advice to the error of a command that a signal has ended.
+func explainInterruption(ctx context.Context, err error, advice string) error {
+	if ctx.Err() == nil || !errors.Is(err, context.Canceled) {
+		return err
+	}
+	return fmt.Errorf("interrupted, so %s (%w)", advice, err)
 }
 
 // newLosses returns the warnings of a command that copies streams.

@@ -47,7 +47,8 @@ func newImportCommand(in Invocation) *cobra.Command {
 				return err
 			}
 			if remote.from == "" {
-				return i.run(cmd.Context())
+				return explainInterruption(cmd.Context(), i.run(cmd.Context()),
+					"the import is incomplete; repeat the command before clients write to the copies")
 			}
 			return remote.run(cmd.Context(), names, i.onConflict, i.onReplay)
 		},

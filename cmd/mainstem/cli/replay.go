@@ -85,6 +85,9 @@ func (p replayPolicy) newGuard(t *target, c *client.Client, note func(string, ..
 
 // unknownReplay explains a failed question. An error that concerns all streams gets the type that ends a migration.
 func unknownReplay(err error) error {
+	if errors.Is(err, context.Canceled) { // An interruption is no reason to omit the check.
+		return err
+	}
 	switch status := refusalStatus(err); status {
 	case http.StatusUnauthorized, http.StatusBadGateway, http.StatusServiceUnavailable:
 		return &client.Error{Status: status, Detail: err.Error()}
