@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"mainstem/node/settings"
 )
 
 const (
@@ -75,5 +77,33 @@ func TestUnusableKeyOfAVariableIsExplained(t *testing.T) {
 			t.Errorf("%q: got the code %d and %q, want %q", key, code, errOut, want)
 		}
 		checkUnmarked(t, "the error", out+errOut)
+	}
+}
+
+func TestAdministrationNamesTheVariableThatHidesTheAdminToken(t *testing.T) {
+	_, base := devWith(t, []string{keyVariable + oneKey})
+	const hint = "the token in DS_TOKEN"
+	for _, line := range []string{"cluster status", "doctor"} {
+		args := append(strings.Fields(line), "--url", base)
+		if out, errOut, code := runWith(t, []string{"DS_TOKEN=" + oneKey}, args...); code == 0 || !strings.Contains(out+errOut, hint) {
+			t.Errorf("%s: got the code %d and %q, want %q", line, code, out+errOut, hint)
+		}
+		if out, errOut, code := runWith(t, nil, append(args, "--token", oneKey)...); code == 0 || strings.Contains(out+errOut, hint) {
+			t.Errorf("%s --token: got the code %d and %q, want a refusal without the variable", line, code, out+errOut)
+		}
+	}
+	if _, errOut, code := runWith(t, nil, "cluster", "status", "--url", base); code != 0 {
+		t.Errorf("the remedy fails: %s", errOut)
+	}
+}
+
+func TestGreetingSaysWhenItsCommandsNeedAKey(t *testing.T) {
+	for _, key := range []string{"", oneKey} {
+		var cfg settings.Config
+		cfg.Auth.APIKeys.Key = key
+		text := greeting("http://127.0.0.1:4437", cfg, "data", "token")
+		if strings.Contains(text, "Authorization: Bearer") != (key != "") || strings.Contains(text, oneKey) {
+			t.Errorf("with the key %q, the greeting is %q", key, text)
+		}
 	}
 }

@@ -47,6 +47,10 @@ func greeting(origin string, cfg settings.Config, data, adminToken string) strin
 	if cfg.Server.Console {
 		console = "See your streams in the browser: " + origin + "/ui/\n\n"
 	}
+	credential := ""
+	if cfg.Auth.UsesAPIKeys() {
+		credential = "The node requires an API key, so add -H \"Authorization: Bearer KEY\" to these commands.\n\n"
+	}
 	return fmt.Sprintf(`Mainstem %s is running. Data: %s. Press Ctrl-C to stop.
 
   %s
@@ -57,7 +61,7 @@ Create a stream, append to it, and read it (add &live=sse to follow it):
   curl -i -X POST -H 'Content-Type: application/json' -d '{"text":"hello"}' %[3]s/hello
   curl -i '%[3]s/hello?offset=-1'
 
-%[5]sAdmin token, for administrative requests: %[4]s
+%[6]s%[5]sAdmin token, for administrative requests: %[4]s
 
-`, buildVersion(), data, origin+cfg.HTTP.BasePath, adminToken, console)
+`, buildVersion(), data, origin+cfg.HTTP.BasePath, adminToken, console, credential)
 }

@@ -100,7 +100,21 @@ func (c *adminClient) open(ctx context.Context, method, node, path, contentType 
 		return nil, err
 	}
 	message := fmt.Sprintf("%s responded %s: %s", withoutPassword(node), res.Status, problemDetail(content))
+	if strings.Contains(detailOf(content), lacksAdminScope) && c.usesApplicationToken() {
+		message += fmt.Sprintf("; the command has used the token in %s: on the node's machine, repeat it without this "+
+			"variable, and elsewhere set %s to the admin token", settings.TokenName, wire.TokenVariable)
+	}
 	return nil, &statusError{status: res.StatusCode, message: message, body: content}
+}
+
+// lacksAdminScope is in the response to an administrative request with the valid credential of an application.
+const lacksAdminScope = "does not have the scope admin"
+
+// usesApplicationToken reports whether the token comes from the variable that applications read too. That variable
+// keeps the client from looking for the admin token.
+func (c *adminClient) usesApplicationToken() bool {
+	return c.hasUserToken && c.target.token == "" &&
+		c.knownToken() == tidyToken(settings.Variable(c.target.environ, settings.TokenName))
 }
 
 // fetch is like open for JSON, and returns the body of the response. It also returns that of a *statusError.
