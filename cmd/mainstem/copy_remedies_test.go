@@ -188,6 +188,62 @@ func TestTheRemediesForACopyThatWasNotSkipped(t *testing.T) {
 	}
 }
 
+func TestSkippingKeepsTheBacklogOfAStreamThatNeedsNoCopy(t *testing.T) {
+	tiers.Require(t, tiers.CI)
+	_, from := dev(t)
+	streamRequest(t, "PUT", from+"/kept", "1")
+	streamRequest(t, "PUT", from+"/lost", "1")
+	for name, command := range copyCommands(t, from) {
+		t.Run(name, func(t *testing.T) {
+			_, to := dev(t)
+			subscribeAll(t, to, 1, `{"type":"fetch","pattern":"*"}`)
+			streamRequest(t, "PUT", to+"/kept", "1")
+			command = slices.Concat(command, []string{"--url", to, "--on-replay=skip"})
+			const remedy = "subscription skip --offset now team0 kept"
+			wantFailure(t, to, "", command, "run `mainstem "+remedy+"`")
+			if got := works(t, to, "", "", "subscription", "list", "--json", "--url", to); !strings.Contains(got, `"pending_streams":1`) {
+				t.Fatalf("got %s, want the backlog of the stream kept", got)
+			}
+			works(t, to, "", "", append(strings.Fields(remedy), "--url", to)...)
+			works(t, to, "", "", command...)
+			wantStreams(t, to, describeAll(t, from))
+			wantNoBacklog(t, to)
+		})
+	}
+}
+
+func TestAnInterruptedCopySaysHowToContinue(t *testing.T) {
+	tiers.Require(t, tiers.CI)
+	_, from := dev(t)
+	for i := range 40 { // more than are copied at a time
+		streamRequest(t, "PUT", fmt.Sprint(from, "/s", i), "1")
+	}
+	for name, command := range copyCommands(t, from) {
+		t.Run(name, func(t *testing.T) {
+			_, to := dev(t)
+			subscribeAll(t, to, 1, `{"type":"fetch","pattern":"*"}`)
+			ctx, interrupt := context.WithCancel(t.Context())
+			defer interrupt()
+			via := intercepted(t, to, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+				if r.Method == http.MethodPost { // The append is stored, although the signal arrives before its response.
+					interrupt()
+					r = r.WithContext(context.WithoutCancel(r.Context()))
+				}
+				server.ServeHTTP(w, r)
+			})
+			command = slices.Concat(command, []string{"--on-replay=skip", "--quiet", "--url"})
+			var notes strings.Builder
+			code := run(ctx, cli.Invocation{Args: append(command, via), Stdin: strings.NewReader(""), Stdout: &notes, Stderr: &notes})
+			if code != 1 || !strings.Contains(notes.String(), "repeat it, and keep the workers stopped") {
+				t.Fatalf("got exit %d and %s", code, &notes)
+			}
+			works(t, to, "", "", append(command, to)...)
+			wantStreams(t, to, describeAll(t, from))
+			wantNoBacklog(t, to)
+		})
+	}
+}
+
 func TestTheRemedyForADamagedNewestBackupSaysWhatIsLost(t *testing.T) {
 	tiers.Require(t, tiers.CI)
 	_, from := dev(t)

@@ -254,7 +254,7 @@ func (r *backupRestore) restoreStreams(ctx context.Context, c *backup.Chain) err
 	err = copies.run(ctx, streams(func(n int) { written += int64(n); bar.set(written) }))
 	bar.end()
 	if err != nil {
-		return err
+		return copies.guard.explainInterruption(ctx, err)
 	}
 	slices.Sort(copies.copied)
 	slices.Sort(copies.skipped)

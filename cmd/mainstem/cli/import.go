@@ -108,7 +108,7 @@ func (i *importer) run(ctx context.Context) (err error) {
 		}
 	}
 	reader.progress = newProgress(i.progress, i.quiet, size, 0)
-	err = c.run(ctx, streams)
+	err = c.guard.explainInterruption(ctx, c.run(ctx, streams))
 	reader.progress.end()
 	imported, skipped := len(c.copied), len(c.skipped)
 	return errors.Join(err, i.printResult(map[string]int{"imported": imported, "messages": c.messages, "skipped": skipped},

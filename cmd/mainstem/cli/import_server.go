@@ -127,6 +127,7 @@ func (s *serverImport) run(ctx context.Context, names []string, onConflict confl
 		}
 	}
 	status, err := migrate.Run(ctx, cfg)
+	err = guard.explainInterruption(ctx, err)
 	s.show(status)
 	if s.json {
 		err = errors.Join(err, printJSON(s.out, map[string]any{"streams": status.Streams, "copied": status.Copied,

@@ -264,6 +264,18 @@ func (g *replayGuard) AfterCopy(ctx context.Context, name, tail string) error {
 	return nil
 }
 
+// AfterMatch is checkComplete for one stream of a migration.
+func (g *replayGuard) AfterMatch(ctx context.Context, name string) error {
+	if g.policy != replaySkip {
+		return nil
+	}
+	defer g.surveyed.Delete(name)
+	if err := g.survey(ctx, name); err != nil {
+		return err
+	}
+	return g.checkComplete([]string{name})
+}
+
 // skip moves one cursor. The server creates the cursors of a stream with many subscriptions in the background, so skip waits
 // for a missing one while isUpdating is true. It returns the newest value of isUpdating.
 func (g *replayGuard) skip(ctx context.Context, id, name, tail string, isUpdating bool) (bool, error) {
@@ -280,6 +292,17 @@ func (g *replayGuard) skip(ctx context.Context, id, name, tail string, isUpdatin
 		}
 		isUpdating = found.Updating
 	}
+}
+
+// explainInterruption adds the next step to the error of a command that a signal has ended.
+func (g *replayGuard) explainInterruption(ctx context.Context, err error) error {
+	switch {
+	case err == nil || ctx.Err() == nil:
+		return err
+	case g.policy == replaySkip:
+		return fmt.Errorf("%w; the command was interrupted; repeat it, and keep the workers stopped until it succeeds", err)
+	}
+	return fmt.Errorf("%w; the command was interrupted; repeat it to copy the rest", err)
 }
 
 // flag returns the flag that gives a suggested import the same policy, or "".

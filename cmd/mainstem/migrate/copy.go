@@ -52,6 +52,7 @@ type streamCopy struct {
 	appended       func(bytes int)
 	batcher        *batcher
 	created        bool   // This run has created the copy.
+	written        bool   // This run has sent an append or a close, whose outcome can be unknown.
 	hadLabels      bool   // This run has copied labels of the source.
 	ownTail        string // The end of the data that this run has written to a copy that it has created, up to any other data.
 	verified       bool   // The stored position is known to belong to these two streams.
@@ -121,7 +122,9 @@ func (c *streamCopy) attempt(ctx context.Context) error {
 	case end.isHiddenBy(c.existing):
 		return errDiffers
 	case end.Closed && !c.existing.Closed:
-		err = end.close(ctx, c.target, c.info.Name, c.targetOffset, c.losses)
+		err = c.write(ctx, func(ctx context.Context) error {
+			return end.close(ctx, c.target, c.info.Name, c.targetOffset, c.losses)
+		})
 	default:
 		end.reportLosses(c.existing, c.losses)
 	}
@@ -322,14 +325,27 @@ func (c *streamCopy) store(ctx context.Context, content []byte) (err error) {
 
 func (c *streamCopy) append(ctx context.Context, body []byte) error {
 	options := client.AppendOptions{ContentType: c.info.ContentType, IfMatch: c.targetOffset}
-	next, err := c.target.Append(ctx, c.info.Name, body, options)
-	if err == nil {
-		if c.ownTail == c.targetOffset {
-			c.ownTail = next
+	return c.write(ctx, func(ctx context.Context) error {
+		next, err := c.target.Append(ctx, c.info.Name, body, options)
+		if err == nil {
+			if c.ownTail == c.targetOffset {
+				c.ownTail = next
+			}
+			c.targetOffset = next
+			c.appended(len(body))
 		}
-		c.targetOffset = next
-		c.appended(len(body))
+		return err
+	})
+}
+
+// write sends an append or a close. It awaits the response after an interruption, because the request can complete the
+// copy, and the next run could not tell that copy from an original. The retry timeout of the client limits the wait.
+func (c *streamCopy) write(ctx context.Context, send func(context.Context) error) error {
+	if err := ctx.Err(); err != nil {
+		return err
 	}
+	err := send(context.WithoutCancel(ctx))
+	c.written = c.written || !IsRejection(err)
 	return err
 }
 

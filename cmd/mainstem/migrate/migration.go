@@ -54,6 +54,8 @@ type Config struct {
 type Guard interface {
 	BeforeCopy(ctx context.Context, name string) error
 	AfterCopy(ctx context.Context, name, tail string) error
+	// AfterMatch replaces AfterCopy if the target already had the whole stream, which can therefore be an original.
+	AfterMatch(ctx context.Context, name string) error
 }
 
 // Status counts the streams by the result of their last check.
@@ -84,6 +86,7 @@ type entry struct {
 	// unfinished means that this run has created the copy and has never completed it, so that no client uses it.
 	unfinished bool
 	ownTail    string // see streamCopy
+	written    bool   // This run has created, extended, closed or replaced the stream on the target.
 }
 
 type migration struct {
@@ -314,6 +317,9 @@ func (m *migration) guardedCopy(ctx context.Context, e *entry, info client.Info)
 	if err := m.copy(ctx, e, info); err != nil {
 		return err
 	}
+	if !e.written {
+		return m.Guard.AfterMatch(ctx, info.Name)
+	}
 	return m.Guard.AfterCopy(ctx, info.Name, m.Positions.get(info.Name).Target)
 }
 
@@ -325,7 +331,7 @@ func (m *migration) copy(ctx context.Context, e *entry, info client.Info) error 
 	c := streamCopy{source: m.Source, target: m.Target, positions: m.Positions, info: info, verified: unchanged,
 		appended: m.addBytes, losses: m.losses, hadLabels: e.labels != "", ownTail: e.ownTail}
 	err := c.run(ctx)
-	e.ownTail = c.ownTail
+	e.ownTail, e.written = c.ownTail, e.written || c.created || c.written
 	hasOtherWriter := errors.Is(err, errDiffers) || errors.Is(err, errInUse) || errors.Is(err, errMoved) ||
 		hasStatus(err, http.StatusPreconditionFailed)
 	e.unfinished = (e.unfinished || c.created) && err != nil && !hasOtherWriter
@@ -335,6 +341,7 @@ func (m *migration) copy(ctx context.Context, e *entry, info client.Info) error 
 	case errors.Is(err, errDiffers) && m.Replace != nil:
 		replace := func(ctx context.Context, with Stream) (string, error) { return m.Replace(ctx, with, m.report) }
 		if err = c.replace(ctx, replace); err == nil {
+			e.written = true
 			m.report(fmt.Errorf("%s: deleted a different stream on the target to replace it", info.Name))
 		}
 	case e.unfinished && !isInterruption(ctx, err):
