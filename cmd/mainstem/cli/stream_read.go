@@ -80,7 +80,8 @@ func (s *streamCommands) tailCommand() *cobra.Command {
 		Use:   "tail NAME",
 		Short: "Follow a stream live",
 		Long: "Follow a stream, printing new data until the stream is closed. To start with earlier data, use -n, " +
-			"--last-lines, --since or --checkpoint." + failedWriterHelp,
+			"--last-lines, --since or --checkpoint.\n\nThe command fails after an outage of 30 s. " +
+			"With --resume, you can run it again without missing a message." + failedWriterHelp,
 		Example: "  mainstem stream tail chat\n  mainstem stream tail chat -n 10\n  mainstem stream tail chat --since 1h\n" +
 			"  mainstem stream tail logs/build --last-lines 10",
 		SuggestFor: []string{"follow"},

@@ -319,7 +319,7 @@ export class Reader {
     }
   }
 
-  /** Returns the last messages of a stream, oldest first. */
+  /** Returns the last messages of a stream, oldest first. Throws a `NotFoundError` if the stream does not exist. */
   async page<T = unknown>(
     name: string,
     {

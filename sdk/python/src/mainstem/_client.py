@@ -522,6 +522,8 @@ class Mainstem:
     async def page(self, name: str, *, before: str | None = None, limit: int = 50) -> Page:
         """Returns a stream's latest messages as a `Page`, oldest first.
 
+        It raises `NotFoundError` if the stream does not exist.
+
         Use it to show the end of a long stream, and then continue live from its `offset`:
 
         ```python
