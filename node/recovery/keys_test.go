@@ -54,12 +54,14 @@ func fencingToken(t *testing.T, n *sim.Node) uint64 {
 // Each step replaces the cluster of the previous one. "again" recovers that cluster itself, and the other steps return to
 // the first one, as the undoing of a failover does. "prepared" was restored before all others, and only starts now.
 func TestKeysAndFencingTokensRiseThroughRecoveriesAndRestores(t *testing.T) {
+	anyOrder := []string{"restore", "again", "again", "recover", "restore", "again", "prepared", "recover"}
 	for name, c := range map[string]struct {
 		steps []string
 		skew  time.Duration // of the first cluster's clock
 	}{
-		"a right clock":          {steps: []string{"restore", "again", "again", "recover", "restore", "again", "prepared", "recover"}},
-		"a clock that was ahead": {steps: []string{"restore", "recover", "restore", "prepared", "again"}, skew: time.Hour},
+		"a right clock":              {steps: anyOrder},
+		"a clock that was ahead":     {steps: anyOrder, skew: 50 * time.Minute},
+		"a clock that was far ahead": {steps: []string{"restore", "recover", "restore", "prepared", "again"}, skew: 2 * time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
