@@ -53,7 +53,7 @@ func TestLiveReadsEndWhenTheirKeyIsRevoked(t *testing.T) {
 		before, after string
 		ends          bool
 	}{
-		"removed":           {entry, "", true},
+		"removed":           {entry, "# no keys\n", true},
 		"other scopes":      {entry, strings.Replace(entry, `"read"`, `"append"`, 1), true},
 		"expires":           {entry + expiry, entry + expiry, true},
 		"another key added": {entry, other + entry, false},

@@ -92,7 +92,7 @@ func samples(t *testing.T, s setting) (first, second string) {
 		"cluster.admin_token":        {"an-admin-token-of-a-test", "another-admin-token"},
 		"streams.quotas":             {`[{folders = "a/*/", max_bytes = "1MiB"}]`, `[{"folders": "b/", "max_streams": 5}]`},
 		"streams.rules":              {`[{pattern = "a/**", ttl = "1h"}]`, `[{"pattern": "b"}]`},
-		"cluster.max_feature_level":  {"13", "14"},
+		"cluster.max_feature_level":  {"14", "15"},
 		"console.enabled":            {"false", "true"},
 		"tier.url":                   {"s3://bucket/prefix?region=x", "file:///tier"},
 		"storage.mode":               {ModeFileFast, ModeACID},
