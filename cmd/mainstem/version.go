@@ -7,7 +7,7 @@ import (
 )
 
 // release equals the file VERSION. A package cannot embed a file above its folder, so a test compares them.
-const release = "0.8.0"
+const release = "0.9.0"
 
 // version is set by the linker: -ldflags "-X main.version=1.2.3".
 var version string
