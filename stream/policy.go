@@ -107,11 +107,14 @@ func (s *State) setRetention(r Retention, trimAt Time) {
 	}
 }
 
+// appendPolicy writes no tags, and stored states, log entries and entity tags depend on its layout. Do not add a field here.
 func appendPolicy(b []byte, p Policy) []byte {
 	return appendRetention(binary.AppendUvarint(appendLifetime(b, p.Lifetime), p.TTLAfterClose), p.Retention)
 }
 
-func (d *decoder) policy() Policy { return Policy{d.lifetime(), d.uvarint(), d.retention()} }
+func (d *decoder) policy() Policy {
+	return Policy{Lifetime: d.lifetime(), TTLAfterClose: d.uvarint(), Retention: d.retention()}
+}
 
 // Tags of optional fields of Create.
 const (

@@ -34,12 +34,13 @@ func TestDefaultsFillWhatTheRequestOmits(t *testing.T) {
 		want    Policy
 	}{
 		"nothing":     {Create{}, ofRule},
-		"TTL":         {Create{Policy: Policy{Lifetime: ttl(t, 5)}}, Policy{ttl(t, 5), 0, ofRule.Retention}},
-		"expiry time": {Create{Policy: Policy{Lifetime: fixed}}, Policy{fixed, 0, ofRule.Retention}},
-		"after close": {Create{Policy: Policy{TTLAfterClose: 7}}, Policy{Lifetime{}, 7, ofRule.Retention}},
-		"size":        {Create{Policy: Policy{Retention: Retention{Bytes: 5}}}, Policy{ofRule.Lifetime, 60, Retention{5, 600}}},
-		"closed":      {Create{Closed: true}, Policy{ttl(t, 60), 0, ofRule.Retention}},
-		"compacted":   {Create{Compact: true, ContentType: "application/json"}, Policy{ofRule.Lifetime, 60, Retention{}}},
+		"TTL":         {Create{Policy: Policy{Lifetime: ttl(t, 5)}}, Policy{Lifetime: ttl(t, 5), Retention: ofRule.Retention}},
+		"expiry time": {Create{Policy: Policy{Lifetime: fixed}}, Policy{Lifetime: fixed, Retention: ofRule.Retention}},
+		"after close": {Create{Policy: Policy{TTLAfterClose: 7}}, Policy{TTLAfterClose: 7, Retention: ofRule.Retention}},
+		"size": {Create{Policy: Policy{Retention: Retention{Bytes: 5}}},
+			Policy{Lifetime: ofRule.Lifetime, TTLAfterClose: 60, Retention: Retention{5, 600}}},
+		"closed":    {Create{Closed: true}, Policy{Lifetime: ttl(t, 60), Retention: ofRule.Retention}},
+		"compacted": {Create{Compact: true, ContentType: "application/json"}, Policy{Lifetime: ofRule.Lifetime, TTLAfterClose: 60}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, c := newReplica(t), tc.request
@@ -79,7 +80,7 @@ func TestEachCloseStartsTheTTLAfterClose(t *testing.T) {
 			r.must(Touch{"s"}) // The deadline after a read must not outlast the close.
 			r.now += 5000
 			r.must(closeIt(r))
-			r.wantPolicy("s", Policy{ttl(t, 60), 0, ofRule.Retention})
+			r.wantPolicy("s", Policy{Lifetime: ttl(t, 60), Retention: ofRule.Retention})
 			r.now += 59_999
 			r.must(Expire{"s"})
 			r.now++
@@ -99,7 +100,7 @@ func TestForksInheritOnlyLifetimesOfClients(t *testing.T) {
 	}{
 		{fork("saved", "run", nil, 0), Policy{}},
 		{ruled(fork("rerun", "run", nil, 0)), ofRule},
-		{ruled(fork("copy", "own", nil, 0)), Policy{ttl(t, 5), 7, ofRule.Retention}},
+		{ruled(fork("copy", "own", nil, 0)), Policy{Lifetime: ttl(t, 5), TTLAfterClose: 7, Retention: ofRule.Retention}},
 	} {
 		for range 2 {
 			r.must(tc.fork)
@@ -157,7 +158,7 @@ func TestOnlyAFirstAppendCreates(t *testing.T) {
 	r.must(creating(add("s", "old")))
 	r.now = r.now.Add(time.Hour)
 	r.must(creating(closing(add("s", "new"))))
-	r.wantPolicy("s", Policy{ttl(t, 60), 0, ofRule.Retention})
+	r.wantPolicy("s", Policy{Lifetime: ttl(t, 60), Retention: ofRule.Retention})
 	if got := r.text("s"); got != "new" {
 		t.Fatalf("got %q, want only the data after the expiry", got)
 	}
@@ -190,7 +191,7 @@ func TestSetPolicyChangesOnlyItsParts(t *testing.T) {
 	r.must(add("s", "b"))
 	r.now += 1000
 	r.must(SetPolicy{Name: "s", Parts: PartRetentionBytes, Policy: Policy{Retention: Retention{Bytes: 1}}})
-	r.wantPolicy("s", Policy{ttl(t, 60), 0, Retention{1, 600}})
+	r.wantPolicy("s", Policy{Lifetime: ttl(t, 60), Retention: Retention{1, 600}})
 	if r.streams["s"].TrimAt != r.now || r.must(Trim{Name: "s"}).Earliest.Pos != 1 {
 		t.Fatalf("the new retention is not applied: %+v", r.streams["s"])
 	}

@@ -28,7 +28,7 @@ func (i *Info) PolicyHash() uint64 {
 	if !i.PolicyChanged && i.Labels == "" {
 		return 0
 	}
-	policy := appendPolicy(make([]byte, 0, 96), Policy{i.Lifetime, i.TTLAfterClose, i.Retention})
+	policy := appendPolicy(make([]byte, 0, 96), i.Policy)
 	return uint64(crc32.ChecksumIEEE(appendLabels(policy, i.Labels))) + 1
 }
 
