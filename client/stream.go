@@ -300,7 +300,6 @@ func (options AppendOptions) header() http.Header {
 	switch {
 	case options.Create && options.TTL > 0:
 		h.Set("Stream-Create", "ttl="+seconds(options.TTL))
-		h.Set("Stream-Rules", "none") // A rule of an older node would create the stream without the TTL.
 	case options.Create:
 		h.Set("Stream-Create", "true")
 	}
