@@ -2373,7 +2373,7 @@ components:
         error: {$ref: '#/components/schemas/SubscriptionError'}
         token_file: {type: string, description: 'The path of the admin token, for a client on the same machine.'}
     AppendPart:
-      description: One append of a shared request.
+      description: One append of a batch.
       type: object
       required: [stream, ticket, body]
       properties:

@@ -35,7 +35,7 @@ const (
 	directTicketPrefix = "*"
 )
 
-// canShare reports whether the client may send shared appends. An authorisation service must see each append.
+// canShare reports whether the client may send batched appends. An authorisation service must see each append.
 func canShare(c *request.Context) bool {
 	return c.Principal == nil || !c.Principal.RequestOnly()
 }
