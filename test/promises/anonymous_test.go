@@ -14,7 +14,7 @@ import (
 )
 
 // TestPromisesToAnOpenCluster upgrades three nodes of the previous release that have no credential, under load. Without
-// the upgrade step, the first node must refuse to start. With it, an upgrade and a rollback must lose no append.
+// auth.allow_anonymous, the first node must refuse to start. With it, an upgrade and a rollback must lose no append.
 func TestPromisesToAnOpenCluster(t *testing.T) {
 	requireHistory(t)
 	harness.Parallel(t, harness.Waiting)
@@ -23,7 +23,8 @@ func TestPromisesToAnOpenCluster(t *testing.T) {
 	r.build(t)
 	args := slices.Concat(patientRaft, []string{"--drain-spread=3s", "--ballast-bytes=0",
 		"--join-token-file", harness.JoinTokenIn(t, t.TempDir())})
-	c := harness.NewCluster(t, 3, slices.Concat(args, []string{"--allow-anonymous=false"})...)
+	open := slices.Concat(args, []string{"--allow-anonymous"})
+	c := harness.NewCluster(t, 3, open...)
 	for _, n := range c.Nodes {
 		n.Wrap = r.holding(t)
 	}
@@ -32,11 +33,12 @@ func TestPromisesToAnOpenCluster(t *testing.T) {
 	l.WaitAcks(appendsPerStep)
 
 	first := c.Nodes[0]
+	first.Args = slices.Concat(args, []string{"--allow-anonymous=false"})
 	check := func() (string, error) {
 		return output("", today, slices.Concat([]string{"config", "check"}, first.ServeArgs()[1:])...)
 	}
 	if out, err := check(); err == nil || !strings.Contains(out+err.Error(), "DS_AUTH__API_KEY") {
-		t.Fatalf("config check without the step: got %q and %v", out, err)
+		t.Fatalf("config check without the setting: got %q and %v", out, err)
 	}
 	first.Stop()
 	before := contentOf(t, first.Dir)
@@ -50,9 +52,7 @@ func TestPromisesToAnOpenCluster(t *testing.T) {
 	}
 	l.WaitAcks(appendsPerStep)
 
-	for _, n := range c.Nodes {
-		n.Args = slices.Concat(args, []string{"--allow-anonymous"})
-	}
+	first.Args = open
 	_, err := check()
 	must(t, err)
 	for _, program := range []string{today, r.program} {

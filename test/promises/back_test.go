@@ -2,6 +2,7 @@ package promises
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -62,7 +63,7 @@ func (r *release) checkRollback(t *testing.T) {
 		aged = r.store(t, c.Nodes[0], "aged")
 		r.age(t, aged) // Its erase drops the log, so an empty node needs a snapshot.
 		recent = r.store(t, c.Nodes[1], "recent")
-		want = observe(t, c.Nodes[0], aged, recent)
+		want = observe(t, c.Nodes[0], aged, recent).forRelease()
 		r.eraseFolder(t, recent) // The release can have to finish the erases.
 		recent.request(201, "PUT", harness.StreamPath("deleted/photo"), asBinary, noise(packedBytes, 4))
 		recent.request(200, "DELETE", "/v1/streams?erase=true&block=3600&prefix=deleted/", "", "")
@@ -187,7 +188,7 @@ func (r *release) checkHeldData(t *testing.T) {
 	r.age(t, aged)
 	harness.Output(t, "", harness.Binary(t), "backup", "create", "--url", n.URL(), backups)
 	recent := r.store(t, n, "recent")
-	want := observe(t, n, aged, recent)
+	want := observe(t, n, aged, recent).forRelease()
 	harness.Output(t, "", harness.Binary(t), "backup", "create", "--url", n.URL(), backups)
 	n.Kill()
 	savedTier := t.TempDir()
@@ -204,7 +205,7 @@ func (r *release) checkHeldData(t *testing.T) {
 		n := c.Nodes[0]
 		harness.Output(t, "", restorer, "backup", "restore", backups, "--data-dir", n.Dir, "--node-id", n.ID, "--peer-addr", n.PeerAddr)
 		if restorer == today { // Its restore ends the leases, so the facts differ from those of the backup.
-			want = observe(t, startWith(c, today).Nodes[0], aged, recent)
+			want = observe(t, startWith(c, today).Nodes[0], aged, recent).forRelease()
 			n.Stop()
 		} else { // So does that of the release.
 			want = want.afterRestore(aged).afterRestore(recent)
@@ -212,4 +213,12 @@ func (r *release) checkHeldData(t *testing.T) {
 		want.check(t, startWith(c, r.program).Nodes[0])
 		n.Kill()
 	}
+}
+
+// forRelease omits the fields that only today's program shows. The release has the mark of a will in its headers.
+func (o observation) forRelease() observation {
+	for _, facts := range o {
+		maps.DeleteFunc(facts, func(name, _ string) bool { return strings.HasSuffix(name, "].close_will") })
+	}
+	return o
 }
