@@ -63,6 +63,7 @@ func TestConsumersDeployBesideThePreviousRelease(t *testing.T) {
 	root, dir := harness.Root(t), t.TempDir()
 	harness.Output(t, root, "git", "archive", "--output", filepath.Join(dir, "sdk.tar"), "cd8817d4:sdk/js", "src", "package.json")
 	harness.Output(t, dir, "tar", "-xf", "sdk.tar")
+	harness.Output(t, dir, "ln", "-s", filepath.Join(root, "sdk/js/node_modules"))
 	node := strings.TrimSpace(harness.Output(t, root, "bash", "sdk/js/setup.sh", "node"))
 	cluster := harness.StartCluster(t, 3, "--inline-messages")
 	g := newMixedGroup(t, cluster, cluster.URLs(), "deploy")
