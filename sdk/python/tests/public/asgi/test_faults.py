@@ -160,16 +160,12 @@ async def test_cache_shows_nothing_of_a_deleted_chat(proxy: Proxy, connect: Conn
             return await proxy.forward(request)
         if not (response := cache.get(request.raw_path)):
             source = await proxy.send(request)
-            # The redirect of a position has no-store, so only a cache that follows it can keep the page.
-            if source.status == 307:
-                source.release()
-                source = await proxy.send(
-                    request.clone(rel_url=request.path + "?" + source.headers["Location"].partition("?")[2])
-                )
             async with source:
                 headers = {key: value for key, value in source.headers.items() if key != "Transfer-Encoding"}
                 response = {"status": source.status, "headers": headers, "body": await source.read()}
-            if "max-age" in headers.get("Cache-Control", ""):
+            # A page before a position has no-store, which this cache ignores.
+            is_page = source.status == 200 and "before=index" in request.raw_path
+            if is_page or "max-age" in headers.get("Cache-Control", ""):
                 cache[request.raw_path] = response
         return web.Response(**response)
 
