@@ -124,10 +124,10 @@ const functions = {
 
   /** Each attempt calls a tool with the number of the finished ones, and waits. It finishes no answer. */
   startRuns(folder) {
-    const agent = (signal, messages, run) => {
+    async function* agent(signal, messages, run) {
       const toolCallId = `js${messages.at(-1).parts.filter((part) => part.toolCallId).length}`
       const call = { type: "tool-input-available", toolCallId, toolName: "note", input: {} }
-      return streamOf([{ type: "start" }, call, { type: "tool-output-available", toolCallId, output: run.data }], signal)
+      yield* streamOf([{ type: "start" }, call, { type: "tool-output-available", toolCallId, output: run.data }], signal)
     }
     continuing.runs = createRuns(chatsIn("tests/"), agent, { folder, deadlineSeconds: 7200 })
     return continuing.runs.start()
