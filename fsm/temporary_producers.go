@@ -85,8 +85,8 @@ func (ts *temporaries) stage(b *storage.Batch) {
 }
 
 // isDue reports whether the current generation has lasted for its time.
-func isDue(g storage.Generations, rewind stream.ClockRepairs, now stream.Time) bool {
-	return g.Since != 0 && rewind.Adjust(g.Since, now).Add(stream.TemporaryProducerLifetime) <= now
+func isDue(g storage.Generations, repairs stream.ClockRepairs, now stream.Time) bool {
+	return g.Since != 0 && repairs.Adjust(g.Since, now).Add(stream.TemporaryProducerLifetime) <= now
 }
 
 // ageProducers executes stream.AgeProducers.

@@ -183,7 +183,7 @@ func (r *reclaimer) check(ctx context.Context) (compacted time.Duration, err err
 	kind := b.nextRound()
 	r.rounds.isDue.Store(kind != noRound || b.hasErase)
 	r.saveOwed()
-	if kind == noRound || !r.setTimer(kind) {
+	if kind == noRound || !r.beginWait(kind) {
 		return 0, nil
 	}
 	if kind == eraseRound {

@@ -139,8 +139,8 @@ func (r *reclaimer) mustWait(member string) bool {
 	return true
 }
 
-// setTimer notes that a round is due, and reports whether it can begin.
-func (r *reclaimer) setTimer(kind roundKind) bool {
+// beginWait notes that a round is due, and reports whether it can begin.
+func (r *reclaimer) beginWait(kind roundKind) bool {
 	r.wait.index, r.wait.isErase = cmp.Or(r.wait.index, r.Machine.AppliedIndex()), kind == eraseRound
 	member, isInTheWay := r.transferInTheWay()
 	return !isInTheWay || !r.mustWait(member)

@@ -38,8 +38,8 @@ func LeastNumber(now Time) uint64 {
 //
 // Bound: one key.
 type Branch struct {
-	// Skip is added to the replicated counter. A recovery sets it if the counter is ahead of the clock, so that the
-	// numbers still differ from those of the lost entries.
+	// Skip is added to the replicated counter. A recovery sets it so that the numbers exceed those of the lost
+	// entries.
 	Skip uint64
 }
 

@@ -30,7 +30,7 @@ func EnvelopeRepairsClock(envelope []byte) bool {
 	return false
 }
 
-// EarlierClockRepairs is the number of steps that a clock repair keeps in addition to the last one.
+// EarlierClockRepairs is the number of steps that ClockRepairs keeps in addition to the last one.
 const EarlierClockRepairs = 3
 
 // ClockRepair is one step back of the time of the log.

@@ -29,7 +29,7 @@ func (d *decision) trim(c Trim) (Outcome, *Rejection) {
 		d.freeAndClear(&next)
 	}
 	d.dropForgottenIDs(&next)
-	if !next.EqualExceptEnd(s) || s.IDs != nil { // A ClockRepairs can have postponed the expiry of the IDs.
+	if !next.EqualExceptEnd(s) || s.IDs != nil { // A clock repair can have postponed the expiry of the IDs.
 		d.put(c.Name, next)
 	}
 	d.releaseTrimmedPin(&next)

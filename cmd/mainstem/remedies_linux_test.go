@@ -3,8 +3,6 @@ package main
 import (
 	"encoding/json"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -56,21 +54,8 @@ func (m mailer) url() string { return m.base + "/__ds/subscriptions/mailer" }
 
 func (m mailer) send(method, action, body string) string {
 	m.Helper()
-	req, err := http.NewRequestWithContext(m.Context(), method, m.url()+action, strings.NewReader(body))
-	if err != nil {
-		m.Fatal(err)
-	}
-	req.Header.Set("Content-Type", "application/json")
-	res, err := http.DefaultClient.Do(req)
-	if err != nil {
-		m.Fatal(err)
-	}
-	defer res.Body.Close()
-	text, err := io.ReadAll(res.Body)
-	if err != nil {
-		m.Fatal(err)
-	}
-	return string(text)
+	_, text := request(m.T, method, m.url()+action, body)
+	return text
 }
 
 func (m mailer) output(args string) string {

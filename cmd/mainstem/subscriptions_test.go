@@ -2,15 +2,16 @@ package main
 
 import (
 	"encoding/json"
+	"io"
 	"net/http"
 	"strings"
 	"testing"
 )
 
-// request sends a request and returns the status of the response.
-func request(t *testing.T, method, url, body string) int {
+// request sends a JSON request and returns the status and the body of the response.
+func request(t *testing.T, method, url, body string) (int, string) {
 	t.Helper()
-	req, err := http.NewRequest(method, url, strings.NewReader(body))
+	req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -19,8 +20,12 @@ func request(t *testing.T, method, url, body string) int {
 	if err != nil {
 		t.Fatal(err)
 	}
-	res.Body.Close()
-	return res.StatusCode
+	defer res.Body.Close()
+	text, err := io.ReadAll(res.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return res.StatusCode, string(text)
 }
 
 // TestSubscriptionCommands also checks the metrics of subscriptions.
@@ -28,10 +33,10 @@ func TestSubscriptionCommands(t *testing.T) {
 	_, base := dev(t)
 	root := strings.TrimSuffix(base, "/v1/stream")
 	const body = `{"type":"pull-wake","pattern":"jobs/*","wake_stream":"wake/none","lease_ttl_ms":5000,"description":"night shift"}`
-	if got := request(t, "PUT", base+"/__ds/subscriptions/night%2Fshift", body); got != 201 {
+	if got, _ := request(t, "PUT", base+"/__ds/subscriptions/night%2Fshift", body); got != 201 {
 		t.Fatalf("the subscription was answered %d", got)
 	}
-	if got := request(t, "PUT", base+"/jobs/1", `[1]`); got != 201 {
+	if got, _ := request(t, "PUT", base+"/jobs/1", `[1]`); got != 201 {
 		t.Fatalf("the stream was answered %d", got)
 	}
 	ask := func(args ...string) (string, int) {

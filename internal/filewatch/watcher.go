@@ -148,10 +148,8 @@ func (w *Watcher) readSettled(ctx context.Context, previous [sha256.Size]byte) (
 		if err != nil || digest == w.applied || digest == previous {
 			break
 		}
-		select {
-		case <-ctx.Done():
-			return nil, digest, ctx.Err()
-		case <-time.After(settleTime):
+		if err := tasks.Sleep(ctx, settleTime); err != nil {
+			return nil, digest, err
 		}
 		previous = digest
 		content, digest, err = w.read()
