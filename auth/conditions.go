@@ -35,7 +35,7 @@ func Watch(list *conditions.List, a *Authenticator) {
 		watch(conditions.TokensRefused, &tokens.expired, what, conditions.Advice)
 		watch(conditions.CredentialsUnknown, &tokens.unknown, what, conditions.Advice)
 	}
-	// A guesser causes only a notice. A client that repeats its unknown key causes conditions.AttemptsFail.
+	// A guesser causes only a notice.
 	watch(conditions.CredentialsUnknown, &a.unknownKeys, "requests with API keys", conditions.Notice)
 	if f := a.ForwardAuth; f != nil {
 		watch(conditions.AuthServiceFailing, &f.failures, "requests", conditions.Critical)

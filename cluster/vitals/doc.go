@@ -5,7 +5,5 @@
 //	                          │
 //	refusal of one client ────┴▶ Refusals ─────▶ overview, console, doctor
 //
-//	Failure, success ─────────▶ streak ───────▶ conditions
-//
 // table.go lists the limits and the tasks. The part that owns one of them passes a function to the Monitor of its node.
 package vitals

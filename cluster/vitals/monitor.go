@@ -38,7 +38,6 @@ type Config struct {
 type Monitor struct {
 	cfg     Config
 	refused refusalCounts
-	streaks *streaks
 
 	mu     sync.Mutex // guards the slices, which only grow
 	limits []*watchedLimit
@@ -52,7 +51,6 @@ type Monitor struct {
 // New returns a Monitor that watches nothing yet.
 func New(cfg Config) *Monitor {
 	m := &Monitor{cfg: cfg, warnings: loglimit.Limiter{Interval: reminderInterval}, warned: map[string]bool{}}
-	m.streaks = newStreaks(cfg.Conditions)
 	cfg.Metrics.MustRegister(newMetrics(m))
 	for _, kind := range kinds {
 		cfg.Conditions.Watch(kind, func() []conditions.Fault { return m.faults(kind) })

@@ -32,10 +32,6 @@ func (c *conn) Read(b []byte) (int, error) {
 	if n > 0 {
 		c.hasInput.Store(true)
 		c.endedBy.Store(nil)
-		if !c.hasBegun.Load() && c.listener.cfg.Observer != nil {
-			c.hasBegun.Store(true)
-			c.listener.cfg.Observer.FirstInput(c.TCPConn, b[:n])
-		}
 	} else if errors.Is(err, os.ErrDeadlineExceeded) {
 		c.noteTimeout()
 	}
@@ -58,9 +54,6 @@ func (c *conn) noteTimeout() {
 func (c *conn) Write(b []byte) (int, error) {
 	if c.hasInput.Swap(false) && bytes.HasPrefix(b, headerTooLarge) {
 		c.listener.ends.largeHeader.Inc()
-		if observer := c.listener.cfg.Observer; observer != nil {
-			observer.HeaderTooLarge(c.TCPConn)
-		}
 	}
 	return c.TCPConn.Write(b)
 }

@@ -2,7 +2,6 @@ package connlimit
 
 import (
 	"context"
-	"crypto/tls"
 	"fmt"
 	"net"
 	"net/http"
@@ -44,18 +43,7 @@ type Config struct {
 	UnackedTimeout time.Duration
 	HTTP2          bool // clients may use HTTP/2
 	Metrics        prometheus.Registerer
-	MetricsPrefix  string   // of the names of the metrics
-	Observer       Observer // may be nil
-}
-
-// Observer receives what happens to connections before a handler is called.
-type Observer interface {
-	// FirstInput is called after the first read of a connection. It must neither keep nor change the input.
-	FirstInput(c *net.TCPConn, input []byte)
-	// HeaderTooLarge is called for a response with the status 431 without TLS.
-	HeaderTooLarge(c *net.TCPConn)
-	// ClosedUnused is called for a TLS connection that has ended without a request.
-	ClosedUnused(c *tls.Conn)
+	MetricsPrefix  string // of the names of the metrics
 }
 
 // Listener is a TCP listener with a limit for open connections. A connection is held while it serves a request, and
@@ -183,13 +171,8 @@ func (c *Listener) Track(nc net.Conn, s http.ConnState) {
 		return
 	}
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.setState(tracked, s)
-	tracked.wasUsed = tracked.wasUsed || s == http.StateActive
-	isUnused := s == http.StateClosed && !tracked.wasUsed
-	c.mu.Unlock()
-	if secure, ok := nc.(*tls.Conn); ok && isUnused && c.cfg.Observer != nil {
-		c.cfg.Observer.ClosedUnused(secure)
-	}
 }
 
 // ConnContext is a hook of the http.Server. It makes a connection replaceable while the
@@ -276,7 +259,6 @@ type conn struct {
 	rank      atomic.Int64
 	isClaimed atomic.Bool                        // by a request, since it was last replaceable
 	inEvent   atomic.Bool                        // an SSE event is being written
-	hasBegun  atomic.Bool                        // it has had input
 	hasInput  atomic.Bool                        // since the last write
 	endedBy   atomic.Pointer[prometheus.Counter] // of the timeout that has ended the last read
 
@@ -284,7 +266,6 @@ type conn struct {
 	state    http.ConnState
 	addr     *addrConns
 	position position // among the replaceable connections
-	wasUsed  bool     // for a request
 	removed  bool     // it does not count any more
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"iter"
 	"slices"
-	"strings"
 
 	"mainstem/stream"
 )
@@ -47,12 +46,6 @@ func (all Quotas) Of(name stream.Name) iter.Seq2[stream.Name, *Quota] {
 			folder = ""
 		}
 	}
-}
-
-// IsOneOfMany reports whether a pattern with a wildcard matches a folder, even if the folder has a quota of its own.
-func (all Quotas) IsOneOfMany(folder string) bool {
-	name := stream.Name(strings.TrimSuffix(folder, "/"))
-	return slices.ContainsFunc(all, func(q Quota) bool { return q.Pattern.Match(name) && strings.Contains(q.Pattern.String(), "*") })
 }
 
 // firstSegments returns the first n segments of a name, or the name if it has no more.

@@ -61,21 +61,6 @@ func (op Operation) isWrite() bool {
 // spans.
 func (op Operation) isAuxiliary() bool { return op == Preflight || op == Other }
 
-// action returns the verb for an operation in a condition.
-func (op Operation) action() string {
-	switch op {
-	case Head, LongPoll, SSE:
-		return operationNames[Read]
-	case Shared:
-		return operationNames[Append]
-	case Subscriptions:
-		return "use subscriptions"
-	case Patch:
-		return "change a stream"
-	}
-	return operationNames[op]
-}
-
 // telemetryName returns the name of an operation in the telemetry of the Rust server.
 func (op Operation) telemetryName() string {
 	switch op {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,9 +14,7 @@ import (
 	"mainstem/auth"
 	"mainstem/cluster/vitals"
 	"mainstem/httpapi/admit"
-	"mainstem/httpapi/attempts"
 	"mainstem/httpapi/body"
-	"mainstem/httpapi/header"
 	"mainstem/httpapi/problem"
 	"mainstem/httpapi/replica"
 	"mainstem/httpapi/stall"
@@ -48,7 +45,6 @@ type Pipeline struct {
 	cfg        Config
 	metrics    *metrics
 	bodies     body.Reader
-	attempts   attempts.Observer
 	contexts   sync.Pool // of *Context
 	isDraining atomic.Bool
 }
@@ -72,9 +68,7 @@ type Handler func(*Context) error
 
 // New returns a Pipeline.
 func New(cfg Config) *Pipeline {
-	clients, _ := cfg.Authenticator.(*auth.Authenticator) // nil for that of another program
 	return &Pipeline{cfg: cfg, metrics: newMetrics(cfg.Metrics), bodies: body.Reader{BytesMax: cfg.BodyBytesMax},
-		attempts: attempts.Observer{Monitor: cfg.Vitals, Clients: clients, Base: cfg.Base, Quotas: cfg.Replica.Quotas()},
 		contexts: sync.Pool{New: func() any { return new(Context) }}}
 }
 
@@ -94,7 +88,6 @@ func (c *Context) respond(w http.ResponseWriter, route *Route) {
 	defer func() { c.finish(recover()) }()
 	c.setCommonHeaders()
 	err := c.serve()
-	c.countAttempt(err)
 	if err == nil {
 		return
 	}
@@ -102,43 +95,6 @@ func (c *Context) respond(w http.ResponseWriter, route *Route) {
 		c.KeepAlive()
 	}
 	c.writeError(err)
-}
-
-// countAttempt reports the result of a request. The success of a public route proves nothing about its client, and that of a
-// shared request depends on its parts.
-func (c *Context) countAttempt(err error) {
-	observer, r, operation := &c.pipeline.attempts, c.request, c.attempted()
-	switch {
-	case c.route != nil && c.route.Needs == nil && c.Operation != Other:
-	case err != nil:
-		observer.Refused(r, c.Principal, operation, err)
-	case r.Method == http.MethodGet || r.Method == http.MethodHead:
-		observer.Served(r, c.Principal, operation)
-		if r.Header[header.Origin] != nil && !c.isInner {
-			observer.Read(r, c.Principal, c.response.Header())
-		}
-	case c.Operation.isWrite() && c.Operation != Shared:
-		observer.Served(r, c.Principal, operation)
-	}
-}
-
-// depthMax limits the number of operations that one client can have.
-const depthMax = 8
-
-// attempted returns the operation of a request. A close can succeed while all other appends fail, and the reverse.
-func (c *Context) attempted() vitals.Operation {
-	r, verb, name := c.request, c.Operation.action(), c.part.Stream
-	if name == "" {
-		name = strings.TrimPrefix(r.URL.Path, c.pipeline.cfg.Base)
-		switch {
-		case c.Operation != Append:
-		case r.Header[header.Closed] != nil:
-			verb = "close"
-		case r.ContentLength == 0: // It has lost its body, or the header of a close.
-			verb = "append without a body"
-		}
-	}
-	return vitals.Operation{Verb: verb, Depth: min(strings.Count(name, "/"), depthMax), IsRead: !c.Operation.isWrite()}
 }
 
 // KeepAlive implements admit.Keeper. It calls Route.KeepAlive if the request is permitted.
@@ -277,7 +233,6 @@ func (c *Context) ServePart(p Part, handle func(context.Context, *admit.Permit) 
 			part.logPanic(panicked)
 			result.Err = problem.Internal
 		}
-		part.countAttempt(result.Err)
 		if result.Err != nil {
 			refusal := part.refusalOf(result.Err)
 			result.Status, result.Problem = refusal.Kind.Status, part.problemBody(refusal, result.Err)

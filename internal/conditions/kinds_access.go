@@ -37,16 +37,6 @@ var (
 		Risk:    "anyone can send such credentials; if they come from your clients, these get the status 401",
 		Fix:     "if your clients fail, give the node their keys or secrets",
 		Runbook: "AccessControl", Ends: "when the node accepts such a credential, or two minutes after the last refusal"})
-	UsersForbidden = declare(Kind{Name: "users_forbidden", Check: accessControl, Severity: Advice,
-		Summary: "users with a valid token lack a permission, and no user is permitted anything",
-		Risk:    "these users get the status 403",
-		Fix:     "compare the patterns and the scopes of auth.jwt.grants with the requests of your application",
-		Runbook: "AccessControl", Ends: "when the node permits requests of users, or 20 seconds to two minutes after the last refusal"})
-	AttemptsFail = declare(Kind{Name: "attempts_fail", Check: "clients", Severity: Warning,
-		Summary: "nearly all attempts of a client fail",
-		Risk:    "this client cannot use the cluster",
-		Fix:     "correct the client, its proxy or the setting that the message names",
-		Runbook: "AccessControl", Ends: "when a tenth of the attempts succeed, or 20 seconds to two minutes after the last failure"})
 	APIKeyExpired = declare(Kind{Name: "api_key_expired", Check: accessControl, Severity: Advice,
 		Summary: "clients use API keys that have expired",
 		Risk:    "these clients get the status 401",

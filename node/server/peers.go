@@ -10,14 +10,13 @@ import (
 
 	"mainstem/cluster/hosts"
 	"mainstem/cluster/peer"
-	"mainstem/httpapi/attempts"
 	"mainstem/internal/phase"
 	"mainstem/node/settings"
 )
 
 // peerNetwork returns the network between the nodes, which uses the peer port of this node.
 func (s *server) peerNetwork() peer.Network {
-	network := boundNetwork{listener: observedListener{s.ports.peers, portObserver{s, attempts.PeerPort}}}
+	network := boundNetwork{listener: s.ports.peers}
 	network.Hosts = hosts.NewCache(net.DefaultResolver)
 	if err := s.cfg.RefusesPeers(); err != nil {
 		network.MayDial = func(netip.Addr) error { return err }

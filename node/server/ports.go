@@ -19,7 +19,6 @@ import (
 	"mainstem/httpapi/adminapi"
 	"mainstem/httpapi/admit"
 	"mainstem/httpapi/asyncconn"
-	"mainstem/httpapi/attempts"
 	"mainstem/httpapi/body"
 	"mainstem/httpapi/connlimit"
 	"mainstem/httpapi/fastpath"
@@ -156,20 +155,15 @@ func (s *server) tablesMax() int {
 
 func (s *server) clientConnConfig() connlimit.Config {
 	protocols := s.cfg.TLS.Protocols()
-	port := attempts.PlainPort
-	if s.cfg.TLS.Mode != settings.ModeHTTP {
-		port = attempts.TLSPort
-	}
 	return connlimit.Config{Max: s.connectionsMax(), UnackedTimeout: s.cfg.Server.IdleTimeout,
-		HTTP2: protocols.HTTP2() || protocols.UnencryptedHTTP2(), MetricsPrefix: "mainstem_connections", Metrics: s.metrics,
-		Observer: portObserver{s, port}}
+		HTTP2: protocols.HTTP2() || protocols.UnencryptedHTTP2(), MetricsPrefix: "mainstem_connections", Metrics: s.metrics}
 }
 
 // adminConnConfig lets new connections replace active ones, so that a probe of a load balancer is
 // never rejected.
 func (s *server) adminConnConfig() connlimit.Config {
 	return connlimit.Config{Max: adminConnsMax, ReplaceActive: true, UnackedTimeout: s.cfg.Server.IdleTimeout,
-		MetricsPrefix: "mainstem_admin_connections", Metrics: s.metrics, Observer: portObserver{s, attempts.AdminPort}}
+		MetricsPrefix: "mainstem_admin_connections", Metrics: s.metrics}
 }
 
 // httpServer returns a server with the limits of all ports.

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"mainstem/auth"
-	"mainstem/cluster/vitals"
 	"mainstem/httpapi/adminapi"
 	"mainstem/httpapi/adminapi/wire"
 	"mainstem/httpapi/console"
@@ -22,7 +21,6 @@ import (
 // A request passes these handlers from the top. The admin port has the same stack without MarkProxied and
 // reportOrigins.
 //
-//	observePreflights        counts the preflights after which a browser gives up
 //	checkAnonymous           without credentials, rejects unknown host names, and other machines at a local port
 //	console.MarkProxied      marks a request that has passed a proxy
 //	forwarded                finds the original client behind trusted proxies
@@ -50,7 +48,7 @@ func (s *server) clientHandler() http.Handler {
 	}
 	next = s.withManual(s.withConsole(console.APIs{Streams: true, Cluster: s.ports.admin == nil}, next))
 	next = console.MarkProxied(forwarded.New(s.cfg.Proxy.Config).Handler(s.reportOrigins(next)))
-	return s.observePreflights(s.checkAnonymous(s.cfg.Server.Addr, next))
+	return s.checkAnonymous(s.cfg.Server.Addr, next)
 }
 
 // adminHandler returns the handler of the admin port. It serves no streams, because operators may leave
@@ -74,13 +72,12 @@ func (s *server) adminHandler() http.Handler {
 		case adminapi.Serves(r.URL.Path):
 			s.startup.ServeHTTP(w, r)
 		default:
-			s.attempts.Load().AtAdminPort(r)
 			problem.Write(w, r, problem.NoRoute.Text(
 				"this port serves probes, metrics, profiles and the admin API, but no streams"))
 		}
 	})
 	pages := s.withManual(s.withConsole(console.APIs{Cluster: true}, next))
-	return s.observePreflights(s.checkAnonymous(s.cfg.Server.AdminAddr, forwarded.New(cfg).Handler(pages)))
+	return s.checkAnonymous(s.cfg.Server.AdminAddr, forwarded.New(cfg).Handler(pages))
 }
 
 // checkAnonymous protects the port at addr if clients need no credentials. Probes are exempt, and metrics accept all
@@ -101,7 +98,6 @@ func (s *server) checkAnonymous(addr string, next http.Handler) http.Handler {
 			rejection = hosts.Check(r)
 		}
 		if rejection != nil {
-			s.attempts.Load().Refused(r, nil, vitals.Operation{}, rejection)
 			problem.Write(w, r, rejection)
 			return
 		}

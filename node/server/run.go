@@ -22,7 +22,6 @@ import (
 	"mainstem/cluster"
 	"mainstem/cluster/raftmetrics"
 	"mainstem/httpapi/adminapi"
-	"mainstem/httpapi/attempts"
 	"mainstem/httpapi/overview"
 	"mainstem/internal/closers"
 	"mainstem/internal/conditions"
@@ -78,8 +77,7 @@ type server struct {
 	admin       *adminapi.API       // nil until the node is open
 	overview    *overview.Collector // nil until the node is open
 
-	member      atomic.Pointer[cluster.Node]      // node.Cluster for exit, which other goroutines call
-	attempts    atomic.Pointer[attempts.Observer] // nil until the node is open
+	member      atomic.Pointer[cluster.Node] // node.Cluster for exit, which other goroutines call
 	opened      closers.Stack
 	isAbandoned atomic.Bool // the close has not ended in time, and Run has returned
 }
@@ -341,7 +339,6 @@ func (s *server) openNode(data *node.Storage) (err error) {
 // serveNode passes all further requests to the node.
 func (s *server) serveNode() (err error) {
 	s.ports.clients.listener.Watch(s.node.Vitals)
-	s.observeAttempts()
 	s.overview = overview.Open(s.overviewConfig())
 	s.opened.Push("overview", s.overview.Close)
 	if s.admin, err = adminapi.New(s.adminConfig()); err != nil {

@@ -2,12 +2,6 @@ package mutants
 
 var httpMutants = []mutant{
 	{
-		name:   "each guess gets a streak",
-		breaks: "strangers who invent keys or origins hide a client whose attempts all fail",
-		edits:  []edit{{"cluster/vitals/streaks.go", "if f.IsClaim && !seen.isRepeated() {", "if false {"}},
-		caught: []catcher{inUnit("cluster/vitals", "TestStrangersNeitherRaiseNorHideAStreak")},
-	},
-	{
 		name:   "expiry by the local clock",
 		breaks: "a node with a fast clock returns 404 for a stream that exists",
 		edits: []edit{{"httpapi/replica/session.go", "_, err := r.Submit(ctx, stream.Expire{Name: name})",

@@ -33,7 +33,7 @@ var httpLayers = map[string]int{
 	"httpapi/folders": 6, "httpapi/subscriptions": 6,
 	"httpapi/live":    5,
 	"httpapi/request": 4,
-	"httpapi/replica": 3, "httpapi/body": 3, "httpapi/attempts": 3,
+	"httpapi/replica": 3, "httpapi/body": 3,
 	"httpapi/admit": 2, "httpapi/header": 2,
 	"httpapi/problem": 1,
 }
