@@ -1,5 +1,7 @@
 package settings
 
+import "mainstem/internal/bytesize"
+
 import "strconv"
 
 // usualBodyBytes is the default of limits.max_body_bytes.
@@ -13,7 +15,7 @@ func (l *Loaded) containerLayer(memoryBytes int64) layer {
 	fit := func(key string, usual, share, least int64) {
 		const mebibyte = 1 << 20
 		if bytes := max(share/mebibyte*mebibyte, least); memoryBytes > 0 && l.sources[key] == "default" && bytes < usual {
-			fitted.texts[key] = FormatSize(bytes)
+			fitted.texts[key] = bytesize.Format(bytes)
 		}
 	}
 	share := func(sixteenths int64) int64 { return (memoryBytes + 15) / 16 * sixteenths }

@@ -4,6 +4,7 @@ import (
 	"mainstem/auth"
 	"mainstem/httpapi"
 	"mainstem/httpapi/forwarded"
+	"mainstem/internal/bytesize"
 	"mainstem/stream"
 )
 
@@ -265,7 +266,7 @@ func forwardAuthSettings(c *Config) []setting {
 
 func sizeLimitSettings(c *Config) []setting {
 	return []setting{
-		{key: "limits.max_body_bytes", flag: "max-body-bytes", def: FormatSize(usualBodyBytes),
+		{key: "limits.max_body_bytes", flag: "max-body-bytes", def: bytesize.Format(usualBodyBytes),
 			value: size(&c.HTTP.BodyBytesMax, 1, BodyBytesMax),
 			usage: "Maximum size of the body of a request. Larger requests get status 413."},
 		{key: "limits.max_header_bytes", flag: "max-header-bytes", def: "64KiB",

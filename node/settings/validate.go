@@ -9,6 +9,7 @@ import (
 
 	"mainstem/httpapi"
 	"mainstem/httpapi/adminapi/wire"
+	"mainstem/internal/bytesize"
 	"mainstem/node/deliver"
 )
 
@@ -65,7 +66,7 @@ func (c *Config) validate(command string) (problems []error) {
 	check = checkInto(&problems, "limits.max_in_flight_bytes", "limits.max_body_bytes")
 	check(c.HTTP.InFlightBytesMax >= 2*c.HTTP.BodyBytesMax,
 		"limits.max_in_flight_bytes (--max-in-flight-bytes): %s is less than twice limits.max_body_bytes, %s",
-		FormatSize(c.HTTP.InFlightBytesMax), FormatSize(c.HTTP.BodyBytesMax))
+		bytesize.Format(c.HTTP.InFlightBytesMax), bytesize.Format(c.HTTP.BodyBytesMax))
 	if command != Serve {
 		return problems
 	}
@@ -92,7 +93,7 @@ func (c *Config) validateStorage(command string) (problems []error) {
 	check, soft, hard := checkInto(&problems, "storage.disk_"), c.Space.Soft, c.Space.Hard
 	check(soft.Bytes == 0 || soft.Bytes >= hard.Bytes,
 		"storage.disk_soft_free (--disk-soft-free): %s is less than storage.disk_hard_free, %s",
-		FormatSize(soft.Bytes), FormatSize(hard.Bytes))
+		bytesize.Format(soft.Bytes), bytesize.Format(hard.Bytes))
 	check(soft.Percent == 0 || soft.Percent >= hard.Percent,
 		"storage.disk_soft_free (--disk-soft-free): %g%% is less than storage.disk_hard_free, %g%%", soft.Percent, hard.Percent)
 	check = checkInto(&problems, "storage.mode", "storage.data_dir")

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"mainstem/httpapi/adminapi/wire"
+	"mainstem/internal/bytesize"
 	"mainstem/node/deliver"
 	"mainstem/storage/datadir"
 )
@@ -183,12 +184,12 @@ func duration(field *time.Duration) value {
 // size accepts a number of bytes from lo to hi, with an optional unit.
 func size[T int | int64 | uint64](field *T, lo, hi int64) value {
 	return value{kind: "bytes", number: true, set: func(s string) error {
-		n, err := ParseSize(s)
+		n, err := bytesize.Parse(s)
 		if err != nil {
 			return err
 		}
 		if n < lo || n > hi {
-			return fmt.Errorf("%s is not between %s and %s", s, FormatSize(lo), FormatSize(hi))
+			return fmt.Errorf("%s is not between %s and %s", s, bytesize.Format(lo), bytesize.Format(hi))
 		}
 		*field = T(n)
 		return nil
@@ -206,7 +207,7 @@ func watermark(field *datadir.Watermark) value {
 			*field = datadir.Watermark{Percent: n}
 			return nil
 		}
-		n, err := ParseSize(s)
+		n, err := bytesize.Parse(s)
 		if err != nil {
 			return err
 		}

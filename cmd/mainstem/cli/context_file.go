@@ -13,6 +13,7 @@ import (
 	"unicode"
 
 	"mainstem/client"
+	"mainstem/internal/bytesize"
 	"mainstem/internal/durable"
 	"mainstem/internal/textfile"
 	"mainstem/node/settings"
@@ -127,7 +128,7 @@ func loadContexts(environ []string) (*contextFile, error) {
 		return nil, err
 	case !info.Mode().IsRegular() || info.Size() > contextFileBytesMax:
 		return nil, fmt.Errorf("%s is not a file of at most %s; delete it, and save the contexts again",
-			f.path, settings.FormatSize(contextFileBytesMax))
+			f.path, bytesize.Format(contextFileBytesMax))
 	case info.Mode().Perm()&0o077 != 0:
 		return nil, fmt.Errorf("other users can access the tokens in %s; run `chmod 600 %[1]s`", f.path)
 	}
@@ -182,7 +183,7 @@ func (f *contextFile) save() error {
 	}
 	if len(content) >= contextFileBytesMax {
 		return fmt.Errorf("the contexts need more than %s; remove some with `mainstem context delete`",
-			settings.FormatSize(contextFileBytesMax))
+			bytesize.Format(contextFileBytesMax))
 	}
 	return durable.Replace(f.path, append(content, '\n'))
 }

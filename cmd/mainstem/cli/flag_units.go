@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"mainstem/internal/bytesize"
 	"mainstem/node/settings"
 )
 
@@ -47,7 +48,7 @@ func acceptDays(f *pflag.Flag) {
 // acceptSizes makes a flag for a number of bytes accept the same units as a setting.
 func acceptSizes(f *pflag.Flag) {
 	f.Value = unitValue{f.Value, func(text string) (string, error) {
-		n, err := settings.ParseSize(text)
+		n, err := bytesize.Parse(text)
 		return strconv.FormatInt(n, 10), err
 	}}
 }

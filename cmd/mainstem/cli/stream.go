@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mainstem/client"
+	"mainstem/internal/bytesize"
 	"mainstem/internal/loglimit"
 	"mainstem/node/settings"
 	"mainstem/stream"
@@ -242,7 +243,7 @@ func interruptible(ctx context.Context, in io.Reader) io.ReadCloser {
 }
 
 var errDataTooLong = fmt.Errorf("the data is longer than %s, the limit for one append; use --lines, or several appends",
-	settings.FormatSize(settings.BodyBytesMax))
+	bytesize.Format(settings.BodyBytesMax))
 
 // readData reads the data of one append.
 func readData(in io.Reader) ([]byte, error) {

@@ -17,6 +17,7 @@ import (
 
 	"mainstem/client"
 	"mainstem/cmd/mainstem/migrate"
+	"mainstem/internal/bytesize"
 	"mainstem/internal/shell"
 	"mainstem/internal/textfile"
 	"mainstem/node/settings"
@@ -106,10 +107,10 @@ func (s *streamCommands) appendCommand() *cobra.Command {
 
 // check checks the flags, and returns the value of --batch-size.
 func (a *streamAppend) check() (batchBytes int64, err error) {
-	if batchBytes, err = settings.ParseSize(a.batchSize); err != nil || batchBytes < 1 ||
+	if batchBytes, err = bytesize.Parse(a.batchSize); err != nil || batchBytes < 1 ||
 		batchBytes > settings.BodyBytesMax {
 		return 0, fmt.Errorf("--batch-size: use a size from 1 to %s, such as 1MiB",
-			settings.FormatSize(settings.BodyBytesMax))
+			bytesize.Format(settings.BodyBytesMax))
 	}
 	if a.resume != "" && (a.file == "" || a.producer == "") {
 		return 0, errors.New("--resume needs --file and --producer")

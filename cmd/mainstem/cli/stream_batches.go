@@ -8,11 +8,12 @@ import (
 	"io"
 	"iter"
 
+	"mainstem/internal/bytesize"
 	"mainstem/node/settings"
 )
 
 var errLineTooLong = fmt.Errorf("a line is longer than %s, the limit for one append",
-	settings.FormatSize(settings.BodyBytesMax))
+	bytesize.Format(settings.BodyBytesMax))
 
 // batches splits an input into the data of single appends.
 type batches struct {

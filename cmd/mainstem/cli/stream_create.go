@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"mainstem/client"
+	"mainstem/internal/bytesize"
 	"mainstem/internal/textfile"
-	"mainstem/node/settings"
 	"mainstem/stream"
 )
 
@@ -67,7 +67,7 @@ func (c *streamCreate) run(ctx context.Context, name string, words []string) (er
 		}
 	}
 	if c.retainSize != "" {
-		if c.options.RetentionBytes, err = settings.ParseSize(c.retainSize); err != nil ||
+		if c.options.RetentionBytes, err = bytesize.Parse(c.retainSize); err != nil ||
 			c.options.RetentionBytes < 1 {
 			return fmt.Errorf("--retain-bytes: %q is not a size such as 1GiB", c.retainSize)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mainstem/client"
+	"mainstem/internal/bytesize"
 	"mainstem/node/settings"
 	"mainstem/stream"
 )
@@ -60,7 +61,7 @@ func (s *streamCommands) updateCommand() *cobra.Command {
 	f.Func("ttl-after-close", "use this `DURATION` as the TTL after the stream is closed",
 		valueOrNone(&o.TTLAfterClose, parseWholeSeconds))
 	f.Func("retain-bytes", "keep at least this `SIZE` of the newest data, such as 1GiB, and delete older data",
-		valueOrNone(&o.RetentionBytes, settings.ParseSize))
+		valueOrNone(&o.RetentionBytes, bytesize.Parse))
 	f.Func("retain-age", "delete data that is older than this `DURATION`", valueOrNone(&o.RetentionAge, parseWholeSeconds))
 	return cmd
 }

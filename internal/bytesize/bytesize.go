@@ -1,4 +1,5 @@
-package settings
+// Package bytesize parses and formats sizes with units, as operators write them in settings, flags and key files.
+package bytesize
 
 import (
 	"cmp"
@@ -26,9 +27,9 @@ func sizeUnits() []sizeUnit {
 
 var sizeForm = regexp.MustCompile(`^([+-]?(?:[0-9]+\.?[0-9]*|\.[0-9]+)) *([A-Za-z]*)$`)
 
-// ParseSize returns the number of bytes in a text such as 4096, 64KiB, 10mb or 1.5G. 1G is short for 1GiB. It
+// Parse returns the number of bytes in a text such as 4096, 64KiB, 10mb or 1.5G. 1G is short for 1GiB. It
 // rounds a fraction of a larger unit down to whole bytes.
-func ParseSize(s string) (int64, error) {
+func Parse(s string) (int64, error) {
 	if m := sizeForm.FindStringSubmatch(strings.TrimSpace(s)); m != nil {
 		units := sizeUnits()
 		i := slices.IndexFunc(units, func(u sizeUnit) bool { return strings.EqualFold(u.name, cmp.Or(m[2], "B")) })
@@ -43,8 +44,8 @@ func ParseSize(s string) (int64, error) {
 	return 0, fmt.Errorf("%q is not a size such as 4096, 64KiB or 1.5GiB", s)
 }
 
-// FormatSize returns a text with the largest binary unit that needs no fraction.
-func FormatSize(n int64) string {
+// Format returns a text with the largest binary unit that needs no fraction.
+func Format(n int64) string {
 	for _, u := range slices.Backward(sizeUnits()[:4]) {
 		if n >= u.bytes && n%u.bytes == 0 {
 			return fmt.Sprintf("%d%s", n/u.bytes, u.name)
