@@ -125,6 +125,6 @@ func startRival(t *testing.T, r running, scheme, program string, args rivalArgs)
 func loadCommand(t *testing.T, s running, flags ...string) *exec.Cmd {
 	args := slices.Concat(s.loadFlags, flags, []string{"-token=" + s.token}, s.writes)
 	cmd := exec.CommandContext(t.Context(), installed(t, "load"), args...)
-	cmd.Stdin, cmd.Stderr = s.loadInput, os.Stderr
+	cmd.Stderr = os.Stderr
 	return cmd
 }

@@ -77,13 +77,29 @@ func (p page) update(text string) string {
 			rounds = 1
 		}
 		part := fmt.Sprintf("%s\n\n%s\n\n%s Rounds: %d.\n\n%s", s.title, s.text, p.origin, rounds, s.table(p.results))
-		if at := slices.IndexFunc(parts, func(old string) bool { return strings.HasPrefix(old, s.title+"\n") }); at >= 0 {
+		if at := indexOf(s.title, parts); at >= 0 {
 			parts[at] = part
 		} else {
-			parts = append(parts, part)
+			parts = slices.Insert(parts, placeOf(s.title, parts), part)
 		}
 	}
 	return strings.ReplaceAll(strings.Join(parts, "\n## "), "´", "`")
+}
+
+// placeOf returns the index for a new section: before the first of the parts that follows it in the list of sections.
+func placeOf(title string, parts []string) int {
+	follows := false
+	for _, s := range sections() {
+		if at := indexOf(s.title, parts); follows && at >= 0 {
+			return at
+		}
+		follows = follows || s.title == title
+	}
+	return len(parts)
+}
+
+func indexOf(title string, parts []string) int {
+	return slices.IndexFunc(parts, func(part string) bool { return strings.HasPrefix(part, title+"\n") })
 }
 
 // summary returns only the measured rows.
@@ -120,10 +136,9 @@ var headlines = []struct {
 	{"the pipeline: message IDs, an age limit, a consumer group and live readers", everythingOn, 0, []string{natsUndelayed}},
 	{"the pipeline with a 2 ms fsync and 64 writers", withSlowFsync, 0, []string{natsUndelayed}},
 	{"the pipeline with a stream per order", streamPerOrder, 0, []string{natsUndelayed}},
-	{"the pipeline with shared connections", sharedConnections, 0, []string{natsUndelayed}},
-	{"1 KiB, 10,000 streams at an age limit", "1 KiB, 10,000 streams at an age limit", 0, []string{natsUndelayed}},
+	{"appends to 10,000 streams", "appends to 10,000 streams", 0, []string{natsUndelayed}},
+	{"appends to 100,000 streams", "appends to 100,000 streams", 0, []string{natsUndelayed}},
 	{"4 KiB, 256 streams at a size limit", "4 KiB, 256 streams at a size limit", 0, []string{natsUndelayed}},
-	{"4 KiB, first appends to 100,000 streams", "4 KiB, first appends to 100,000 streams", 0, []string{natsUndelayed}},
 	{"three nodes, 1 writer", "replicated, 1 writer", 0, []string{natsDurable, etcd}},
 	{"three nodes, 256 writers", "replicated, 256 writers", 0, []string{natsDurable, natsDurableSharded, etcd}},
 	{"three nodes, median latency to a live reader", "replicated, live readers", 1, []string{natsDurable, etcd}},
@@ -329,7 +344,7 @@ func TestOnlyMeasuredHeadlinesChange(t *testing.T) {
 	p := page{results: map[string][]series{streamPerOrder: {
 		seriesOf(nodesWithRule, throughput.name, 2000), seriesOf(natsUndelayed, throughput.name, 4000),
 	}}}
-	const other, next = "| three nodes, 1 writer | 7 |  |\n", "| the pipeline with shared connections | 8 |  |\n"
+	const other, next = "| three nodes, 1 writer | 7 |  |\n", "| appends to 10,000 streams | 8 |  |\n"
 	const line = "| the pipeline with a stream per order | 2000 messages/s | NATS, durable: 4000 messages/s |\n"
 	if got := p.updateHeadlines("| the pipeline with a stream per order | 5 | 6 |\n" + other); got != line+other {
 		t.Errorf("got the headlines\n%swant only a new first one", got)
@@ -345,6 +360,14 @@ func TestVariantsAreComparedWithTheFirstOne(t *testing.T) {
 	}})
 	if !strings.Contains(got, "µs |  |\n") || !strings.HasSuffix(got, "µs | 1.50 (1.50 to 1.50) |\n") {
 		t.Errorf("got\n%swant only the ratio 1.50, in the last line", got)
+	}
+}
+
+func TestPageInsertsANewSectionInItsPlace(t *testing.T) {
+	got := page{sections: []section{millionSection()}}.update("# Old\n\n## Pipeline\n\nKept.\n\n## Consumers\n\nKept.\n")
+	titles := regexp.MustCompile(`(?m)^## .*`).FindAllString(got, -1)
+	if want := []string{"## Method", "## Pipeline", "## A million streams", "## Consumers"}; !slices.Equal(titles, want) {
+		t.Errorf("got %q, want %q", titles, want)
 	}
 }
 

@@ -1,19 +1,11 @@
 package bench
 
 import (
-	"bufio"
-	"cmp"
-	"context"
 	"flag"
 	"fmt"
-	"io"
-	"os"
-	"runtime/debug"
-	"sync"
 	"testing"
 	"time"
 
-	"mainstem/client"
 	"mainstem/cmd/mainstem/bench"
 	"mainstem/test/tiers"
 )
@@ -22,7 +14,7 @@ var soakFor = flag.Duration("soak-for", 30*time.Minute, "length of the soak test
 
 const pipelineText = `**Plan with these figures if you use consumers.** Each message has an ID, passes through a consumer group, and expires after 15 s.
 256 writers send order events of 1 KiB to 10,000 streams, as in the [steady state](#steady-state). Three workers share the streams, and 100 streams
-have a live reader. All clients are written in Go, and run on the same cores as the three nodes.
+have a live reader. The writers share three Go clients or three connections to NATS, and run on the same cores as the three nodes.
 
 Writers pause while 10,000 messages await the consumer, so the whole pipeline sustains the throughput. p99 is the time from the start of an append
 to its handler. Throughput, p99 and CPU time per message cover the second half of a run of 60 s. Under such a load, Mainstem frees disk space
@@ -31,15 +23,12 @@ once in 30 s. The consumer and the readers must receive every message once and i
 - **Mainstem** checks an API key, and remembers each ID for a day. A [rule](guides/rules.md) creates the streams. The workers call ´Consume´ with ´Shared´.
 - **NATS** has no credentials, and remembers an ID for 15 s. Each worker has a durable, replicated pull consumer for its third of the subjects,
   because workers that share one would lose the order.
-- With **a stream per order,** a new stream replaces each one after five messages.
-- With **shared connections,** the writers use six instead of one each. Those of Mainstem send
-  [batched appends](http-api.md#append-to-many-streams).`
+- With **a stream per order,** a new stream replaces each one after five messages.`
 
 const (
-	everythingOn      = "everything on"
-	withSlowFsync     = "a 2 ms fsync, 64 writers"
-	streamPerOrder    = "a stream per order"
-	sharedConnections = "shared connections"
+	everythingOn   = "everything on"
+	withSlowFsync  = "a 2 ms fsync, 64 writers"
+	streamPerOrder = "a stream per order"
 
 	pipelineAge = 15 * time.Second
 	// idBytes is the disk space of a message ID; see docs/guides/capacity.md.
@@ -52,7 +41,7 @@ func pipelineSection() section {
 	slow := pipelineRow(withSlowFsync)
 	slow.slowFsync, slow.config.Connections = true, 64
 	return section{title: "Pipeline", text: pipelineText, columns: true, rows: []row{
-		pipelineRow(everythingOn), slow, pipelineRow(streamPerOrder, "-life=5"), pipelineRow(sharedConnections, "-shared=6"),
+		pipelineRow(everythingOn), slow, pipelineRow(streamPerOrder, "-life=5"),
 	}}
 }
 
@@ -63,15 +52,6 @@ func pipelineRow(name string, flags ...string) row {
 		run: func(t *testing.T, s running, c bench.Config) (*bench.Result, error) {
 			return runPipeline(t, s, c, flags...)
 		}}
-}
-
-func startWithRule(t *testing.T, program string) running {
-	dir := t.TempDir()
-	rule := fmt.Sprintf("[[streams.rules]]\npattern = \"orders/*\"\ncreate_on_append = true\nretention_age = %q\n", pipelineAge)
-	token, entry := newKey(t, "read,append,create,subscribe", "orders/*")
-	s := startThree(t, program, "--config", writeFile(t, dir, "rule.toml", rule), "--auth-keys", writeFile(t, dir, "keys.toml", entry))
-	s.token = token
-	return s
 }
 
 func TestEverythingOnLevelsOff(t *testing.T) {
@@ -104,60 +84,7 @@ func TestEverythingOnLevelsOff(t *testing.T) {
 }
 
 // runPipeline runs a steady load beside a consumer group and live readers. The load generator checks that they miss nothing.
-// Its module cannot import the client of this one, so the workers of Mainstem run here, and report to its input.
 func runPipeline(t *testing.T, s running, c bench.Config, flags ...string) (*bench.Result, error) {
-	if len(s.nodes) > 0 {
-		input, reports, err := os.Pipe()
-		if err != nil {
-			return nil, err
-		}
-		ctx, cancel := context.WithCancel(t.Context())
-		var group sync.WaitGroup
-		group.Go(func() { consumeAndReport(ctx, t, s, reports) })
-		defer group.Wait()
-		defer input.Close()
-		defer cancel()
-		s.loadInput = input
-	}
-	return runSteady(t, s, c, append([]string{"-pipeline", "-ids", "-read-every=0", fmt.Sprint("-retain-age=", pipelineAge)}, flags...)...)
-}
-
-// messageHead is the start of a message of the load generator.
-type messageHead struct {
-	Writer int   `json:"w"`
-	Number int   `json:"n"`
-	SentAt int64 `json:"t"`
-}
-
-// consumeAndReport runs a worker at each node until ctx ends, and writes a line for each handled message.
-func consumeAndReport(ctx context.Context, t *testing.T, s running, reports io.WriteCloser) {
-	defer reports.Close()
-	defer debug.SetGCPercent(debug.SetGCPercent(400)) // as in the load generator, which runs the workers of NATS
-	handled := make(chan messageHead, 1024)
-	handle := func(_ context.Context, h messageHead, _ client.MessageInfo) error {
-		handled <- h
-		return nil
-	}
-	var workers sync.WaitGroup
-	for _, url := range s.writes {
-		workers.Go(func() {
-			conn, err := client.New(client.Config{URL: url, Authorization: "Bearer " + s.token})
-			if err == nil {
-				err = cmp.Or(client.Consume(ctx, conn, "bench", "orders/*", handle, client.ConsumeOptions{Shared: true}), conn.Close())
-			}
-			if ctx.Err() == nil {
-				t.Error("a worker has ended:", err)
-			}
-		})
-	}
-	go func() {
-		workers.Wait()
-		close(handled)
-	}()
-	lines := bufio.NewWriter(reports)
-	for h := range handled {
-		if fmt.Fprintln(lines, h.Writer, h.Number, h.SentAt); len(handled) == 0 {
-			_ = lines.Flush() // The load generator reports missing messages.
-		}
-	}
+	pipeline := []string{"-pipeline", sharedClients, "-workers=3", "-ids", "-read-every=0", fmt.Sprint("-retain-age=", pipelineAge)}
+	return runSteady(t, s, c, append(pipeline, flags...)...)
 }

@@ -91,8 +91,9 @@ func runLoad(t *testing.T, s running, flags ...string) (*bench.Result, error) {
 		figures[roundTripDelay], figures[fsyncDelay] = 2*s.delays.oneWay.meanMs(), s.delays.fsync.meanMs()
 	}
 	for _, pid := range s.pids {
-		cpu := cpuTimeOf([]int{pid}) - before[pid]
-		figures[busiestCPU] = max(figures[busiestCPU], float64(cpu.Microseconds())/figures["measured appends"])
+		cpu := float64((cpuTimeOf([]int{pid}) - before[pid]).Microseconds()) / figures["measured appends"]
+		figures[busiestCPU] = max(figures[busiestCPU], cpu)
+		figures[serverCPU] += cpu
 	}
 	if err = cmp.Or(cmd.Wait(), err); err != nil {
 		return nil, fmt.Errorf("load generator: %w; unverified figures: %v", err, figures)

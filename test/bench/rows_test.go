@@ -51,9 +51,11 @@ func sections() []section {
 	return []section{
 		pipelineSection(),
 		steadySection(),
+		millionSection(),
 		growthSection(),
 		replicatedSection(),
 		consumersSection(),
+		backlogsSection(),
 		{title: "Catch-up reads", rows: readRows(),
 			text: "Each reader reads one stream from its start. Disk reads follow a restart with a cold page cache. For\n" +
 				"first reads, all streams are written concurrently, and one reader reads every fourth stream once."},

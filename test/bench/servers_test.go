@@ -3,7 +3,6 @@ package bench
 import (
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -40,7 +39,11 @@ func starter(server, program string) startFunc {
 	case delayedWithIDs:
 		return func(t *testing.T) running { return startWithIDs(t, program) }
 	case nodesWithRule:
-		return func(t *testing.T) running { return startWithRule(t, program) }
+		return func(t *testing.T) running {
+			return startWithRule(t, program, fmt.Sprintf("retention_age = %q", pipelineAge))
+		}
+	case nodesWithKey:
+		return func(t *testing.T) running { return startWithRule(t, program, "") }
 	case threeNodes:
 		return func(t *testing.T) running { return startThree(t, program) }
 	}
@@ -59,7 +62,6 @@ type running struct {
 	delays    *delays  // nil without any
 	token     string   // API key
 	loadFlags []string // for each run of the load generator
-	loadInput io.Reader
 
 	// atHalfTime is called when the measured half of a steady load begins.
 	atHalfTime func()
@@ -84,6 +86,7 @@ const (
 	threeNodes    = "Mainstem, three nodes"
 	natsUndelayed = "NATS, durable, three nodes"
 	nodesWithRule = "Mainstem, three nodes with a rule"
+	nodesWithKey  = "Mainstem, three nodes with a key"
 	rust          = "Rust server"
 
 	// These have three nodes with delays.
@@ -105,6 +108,7 @@ func servers() map[string]startFunc {
 		oneNode:       starter(oneNode, ""),
 		threeNodes:    starter(threeNodes, ""),
 		nodesWithRule: starter(nodesWithRule, ""),
+		nodesWithKey:  starter(nodesWithKey, ""),
 		plainReads:    startReads(false),
 		gzipReads:     startReads(true),
 		natsUndelayed: func(t *testing.T) running { return startNATS(t, running{}, syncAlways, 1) },
@@ -205,6 +209,16 @@ func startThree(t *testing.T, program string, args ...string) running {
 	}
 	r.launch(t, c)
 	return r
+}
+
+// startWithRule starts three nodes with an API key, and a rule that creates streams and has a further setting.
+func startWithRule(t *testing.T, program, setting string) running {
+	dir := t.TempDir()
+	rule := "[[streams.rules]]\npattern = \"orders/*\"\ncreate_on_append = true\n" + setting
+	token, entry := newKey(t, "read,append,create,subscribe", "orders/*")
+	s := startThree(t, program, "--config", writeFile(t, dir, "rule.toml", rule), "--auth-keys", writeFile(t, dir, "keys.toml", entry))
+	s.token = token
+	return s
 }
 
 // launch starts the nodes of r, and puts the leader last in r.writes. The election would otherwise decide whether a single

@@ -19,7 +19,7 @@ install_nats() {
 case ${1:-} in
 "")
   install_nats
-  go build -C load -buildvcs=false -o "$bin/bench/etcd" go.etcd.io/etcd/server/v3
+  GOWORK=off go build -C load -buildvcs=false -o "$bin/bench/etcd" go.etcd.io/etcd/server/v3
   go build -C load -buildvcs=false -o "$bin/bench/load" .
   go test -C load . # The tests of the main module do not reach this one.
   ;;

@@ -26,18 +26,24 @@ Three nodes share one disk, without added delays. Each of 256 writers sends JSON
 and waits for each acknowledgement. Throughput, latency and CPU time per append cover the **second half** of a run.
 The other columns cover all of it, and show the largest node.
 
-- **Size limits** add up to 100 MB, in a run of 60 s. NATS limits the number of messages per subject instead.
-- **The age limit** is 15 s, in a run of 60 s.
-- **First appends** write 0.9 GB to 100,000 empty streams, so nearly every append finds its stream idle.
-- Each writer has one connection: plain HTTP/1.1 to Mainstem, and the official client to NATS, where a stream is a subject.
-  One failed append invalidates a run. Afterwards, the client reads every 64th stream back from Mainstem.`
+- **Appends to many streams** are 1 KiB each, and have no retention. The writers share three Go clients with an API key, or three
+  connections to NATS, where a stream is a subject. Each stream gets one message before a run of 40 s.
+- **Size limits** add up to 100 MB, in a run of 60 s. NATS limits the number of messages per subject instead. Here, each writer has its own
+  connection, and uses plain HTTP/1.1 for Mainstem.
+- One failed append invalidates a run. Afterwards, the client reads every 64th stream back from Mainstem.`
 
-const growthText = `One node takes 15 GB of the [same load](#steady-state) with 1 KiB events, in 256 streams without retention. The first tenth
+const millionText = `These are the [appends to many streams](#steady-state) with more streams than a node keeps in memory.
+Plain ´make bench´ skips this load; run ´make bench SECTIONS=A_million´.`
+
+const growthText = `One node takes 15 GB of the [same load](#steady-state) with 1 KiB events and plain HTTP, in 256 streams without retention. The first tenth
 ends at 1.5 GB. A pause is a time in which no append completes. Plain ´make bench´ skips this load; run ´make bench SECTIONS=Growth´.`
 
 const (
 	steadyWriters = 256
 	retainedBytes = 100_000_000 // in all streams together
+
+	// sharedClients makes the writers share one client of the library for each node.
+	sharedClients = "-shared=3"
 )
 
 var (
@@ -55,14 +61,26 @@ func steadyRow(name string, c bench.Config, flags ...string) row {
 		}}
 }
 
+// appendsRow sends plain appends through the library to streams that exist already.
+func appendsRow(count string, streams int) row {
+	c := bench.Config{Size: 1 << 10, Streams: streams, Duration: 40 * time.Second}
+	r := steadyRow("appends to "+count+" streams", c, sharedClients, "-fill")
+	r.servers = []string{nodesWithKey, natsUndelayed}
+	return r
+}
+
 func steadySection() section {
 	return section{title: "Steady state", text: steadyText, columns: true, rows: []row{
-		steadyRow("1 KiB, 10,000 streams at an age limit", bench.Config{Size: 1 << 10, Streams: 10_000, Duration: time.Minute},
-			"-retain-age=15s"),
+		appendsRow("10,000", 10_000), appendsRow("100,000", 100_000),
 		steadyRow("4 KiB, 256 streams at a size limit", bench.Config{Size: 4 << 10, Streams: 256, Duration: time.Minute},
 			fmt.Sprint("-retain-bytes=", retainedBytes/256)),
-		steadyRow("4 KiB, first appends to 100,000 streams", bench.Config{Size: 4 << 10, Streams: 100_000, Megabytes: 900}),
 	}}
+}
+
+func millionSection() section {
+	r := appendsRow("a million", 1_000_000)
+	r.once = true
+	return section{title: "A million streams", text: millionText, columns: true, onRequest: true, rows: []row{r}}
 }
 
 func growthSection() section {

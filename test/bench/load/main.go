@@ -1,12 +1,12 @@
 // Command load puts the same load on a cluster of Mainstem, NATS JetStream or etcd. It prints its figures as JSON when
 // the writers have finished, and then reads the data back. The figures are valid only if it exits with code 0.
-// With -steady, it also prints an empty object when the second half begins. In a -pipeline of Mainstem, the caller runs the
-// consumer, and writes the writer, the number and the time of each handled message to the standard input.
+// With -steady, it also prints an empty object when the second half begins.
 package main
 
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -16,6 +16,7 @@ import (
 	"net/url"
 	"os"
 	"runtime/debug"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,12 +40,19 @@ var (
 	total       = flag.Int("total", 0, "if not 0, stop after this many appends of all writers")
 	retainBytes = flag.Int("retain-bytes", 0, "size limit of each stream")
 	retainAge   = flag.Duration("retain-age", 0, "age limit of each stream")
-	isPipeline  = flag.Bool("pipeline", false, "add a consumer and live readers, and measure up to the handler; Mainstem needs a rule that creates streams")
+	isPipeline  = flag.Bool("pipeline", false, "add a consumer and live readers, and measure up to the handler; needs -shared")
 	life        = flag.Int("life", 0, "in a pipeline, the number of messages after which a new stream replaces a stream")
-	shared      = flag.Int("shared", 0, "if not 0, the appends of all connections share this many real ones")
+	shared      = flag.Int("shared", 0, "if not 0, the writers share this many library clients; Mainstem needs a key, and a rule that creates streams")
+	fill        = flag.Bool("fill", false, "append one message to each stream before the run")
+	workers     = flag.Int("workers", 1, "number of workers of the consumer, each at another node")
+	backlog     = flag.Int("backlog", 0, "if not 0, only consume this many messages of an earlier run; needs -shared")
+	uuids       = flag.Bool("uuids", false, "name the streams with UUIDs, so that their order is not that of their creation")
 )
 
-const requestTimeout = 30 * time.Second
+const (
+	requestTimeout = 30 * time.Second
+	stallTimeout   = 2 * time.Minute // A new consumer first links all streams.
+)
 
 // client is a connection to one node.
 type client interface {
@@ -69,7 +77,19 @@ func dial(n int, isLean bool) client {
 	case "etcd":
 		return dialEtcd(node.Host)
 	}
+	if *shared > 0 {
+		return dialLibrary(node.String())
+	}
 	return dialMainstem(node.String(), isLean)
+}
+
+// idOf returns the last part of the name of a stream.
+func idOf(stream int) string {
+	if !*uuids {
+		return strconv.Itoa(stream)
+	}
+	sum := sha256.Sum256([]byte(strconv.Itoa(stream)))
+	return fmt.Sprintf("%x-%x-%x-%x-%x", sum[:4], sum[4:6], sum[6:8], sum[8:10], sum[10:16])
 }
 
 func check(operation string, err error) {
@@ -90,12 +110,16 @@ func main() {
 		check("prepare the cluster", retry(func() error { return c.prepare(ctx) }))
 		return
 	}
+	if *backlog > 0 {
+		check("print the figures", json.NewEncoder(os.Stdout).Encode(consumeBacklog(ctx)))
+		return
+	}
 	r := &run{writers: make([]writer, max(*streams, *connections))}
 	clients := make([]client, cmp.Or(*shared, *connections))
 	inParallel(len(clients), func(i int) {
 		clients[i] = dial(i, *steady)
 		for stream := i; stream < *streams; stream += len(clients) {
-			if !*isPipeline || stream%followEvery == 0 {
+			if *shared == 0 || *isPipeline && stream%followEvery == 0 {
 				check("create a stream", clients[i].create(ctx, stream))
 			}
 		}
@@ -111,6 +135,9 @@ func main() {
 		})
 	}
 	message(0, 0, time.Now()) // The first one prepares the events.
+	if *fill {
+		inParallel(*connections, func(i int) { r.fill(ctx, clients[i%len(clients)], i) })
+	}
 	r.start = time.Now().Add(*warmup)
 	inParallel(*connections, func(i int) { r.write(ctx, clients[i%len(clients)], i) })
 	if *isPipeline {
@@ -156,6 +183,16 @@ type run struct {
 	mu         sync.Mutex // guards the fields below
 	results    []result
 	isHalfDone bool
+}
+
+// fill sends the first message of each writer of a connection.
+func (r *run) fill(ctx context.Context, c client, connection int) {
+	for i := connection; i < len(r.writers); i += *connections {
+		limited, cancel := context.WithTimeout(ctx, requestTimeout)
+		check("fill a stream", c.append(limited, streamOf(i, 0), message(i, 0, time.Now())))
+		cancel()
+		r.writers[i] = writer{sent: 1, lastSent: time.Now()}
+	}
 }
 
 // write lets the writers of a connection take turns, or with -steady, picks them at random.

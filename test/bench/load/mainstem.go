@@ -11,7 +11,6 @@ import (
 	"io"
 	"log"
 	"net/http"
-	"os"
 )
 
 // mainstemClient sends one plain HTTP request for each append.
@@ -20,10 +19,8 @@ type mainstemClient struct {
 	transport http.RoundTripper
 }
 
-func dialMainstem(base string, isLean bool) client {
-	if isLean && *shared > 0 {
-		return newBatchingClient(mainstemClient{base, &connection{}})
-	} else if isLean {
+func dialMainstem(base string, isLean bool) mainstemClient {
+	if isLean {
 		return mainstemClient{base, &connection{}}
 	}
 	// With a buffer that fits the whole request, an append takes one write.
@@ -76,19 +73,6 @@ func (c mainstemClient) follow(ctx context.Context, stream int, got func([]byte)
 	return nil
 }
 
-// consume receives the reports of the caller's workers.
-func (c mainstemClient) consume(_ context.Context, handle func(head)) error {
-	go func() {
-		for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-			var h head
-			_, err := fmt.Sscan(lines.Text(), &h.Writer, &h.Number, &h.SentAt)
-			check("read the report of a worker", err)
-			handle(h)
-		}
-	}()
-	return nil
-}
-
 func (c mainstemClient) read(ctx context.Context, streams []int, got func([]byte)) error {
 	for _, stream := range streams {
 		for offset, upToDate := "-1", false; !upToDate; {
@@ -108,7 +92,7 @@ func (c mainstemClient) read(ctx context.Context, streams []int, got func([]byte
 	return nil
 }
 
-func nameOf(stream int) string { return fmt.Sprint("orders/", stream) }
+func nameOf(stream int) string { return "orders/" + idOf(stream) }
 
 func (c mainstemClient) urlOf(stream int) string { return c.base + "/" + nameOf(stream) }
 

@@ -35,12 +35,12 @@ func shardConfig(shard int) jetstream.StreamConfig {
 // shardOf spreads the writers of each node over all shards.
 func shardOf(stream int) string { return shardName(stream / flag.NArg() % *natsStreams) }
 
-// subjectOf also names the worker in a pipeline.
+// subjectOf also names the worker, if there are several.
 func subjectOf(stream int) string {
-	if *isPipeline {
-		return fmt.Sprint(shardOf(stream), ".", stream%flag.NArg(), ".", stream)
+	if *workers > 1 {
+		return fmt.Sprint(shardOf(stream), ".", stream%*workers, ".", idOf(stream))
 	}
-	return fmt.Sprint(shardOf(stream), ".", stream)
+	return shardOf(stream) + "." + idOf(stream)
 }
 
 // prepare creates the shards, and spreads their leaders over the nodes n0, n1 and so on, beginning with the last.
@@ -100,24 +100,20 @@ func (c natsClient) append(ctx context.Context, stream int, message []byte) erro
 }
 
 // consume serves only the first shard.
-func (c natsClient) consume(ctx context.Context, handle func(head)) error {
-	for worker := range flag.NArg() {
-		consumer, err := dial(worker, false).(natsClient).js.CreateConsumer(ctx, shardName(0), jetstream.ConsumerConfig{
-			Durable: fmt.Sprint("worker", worker), FilterSubject: fmt.Sprint(shardName(0), ".", worker, ".*"),
-			AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: backlogMax,
-		})
-		if err != nil {
-			return err
-		}
-		_, err = consumer.Consume(func(m jetstream.Msg) {
-			handle(decodeHead(m.Data()))
-			_ = m.Ack() // A lost ack causes a repetition.
-		}, jetstream.PullMaxMessages(1000), jetstream.PullHeartbeat(time.Second)) // A missing heartbeat repeats a lost request.
-		if err != nil {
-			return err
-		}
+func (c natsClient) consume(ctx context.Context, worker int, handle func(head)) error {
+	config := jetstream.ConsumerConfig{Durable: fmt.Sprint("worker", worker), AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: backlogMax}
+	if *workers > 1 {
+		config.FilterSubject = fmt.Sprint(shardName(0), ".", worker, ".*")
 	}
-	return nil
+	consumer, err := c.js.CreateConsumer(ctx, shardName(0), config)
+	if err != nil {
+		return err
+	}
+	_, err = consumer.Consume(func(m jetstream.Msg) {
+		handle(decodeHead(m.Data()))
+		_ = m.Ack() // A lost ack causes a repetition.
+	}, jetstream.PullMaxMessages(1000), jetstream.PullHeartbeat(time.Second)) // A missing heartbeat repeats a lost request.
+	return err
 }
 
 func (c natsClient) follow(ctx context.Context, stream int, got func([]byte)) error {

@@ -25,8 +25,19 @@ type head struct {
 
 // consumer is a client whose server has consumer groups.
 type consumer interface {
-	// consume starts one worker for each node. Together they handle all streams, and each stream in order.
-	consume(ctx context.Context, handle func(head)) error
+	// consume starts one worker. Together the workers handle all streams, and each stream in order.
+	consume(ctx context.Context, worker int, handle func(head)) error
+}
+
+// startConsumer starts all workers.
+func startConsumer(ctx context.Context, handle func(head)) {
+	inParallel(*workers, func(worker int) {
+		c, ok := dial(worker, false).(consumer)
+		if !ok {
+			log.Fatal("this client has no consumers; use NATS, or Mainstem with -shared")
+		}
+		check("start a worker", c.consume(ctx, worker, handle))
+	})
 }
 
 // streamOf returns the stream of a writer's message.
@@ -56,15 +67,11 @@ func startPipeline(ctx context.Context, record func(sent time.Time)) *pipeline {
 			}))
 		}))
 	}
-	group, ok := nodes[0].(consumer)
-	if !ok {
-		log.Fatal("this server has no consumers; omit -pipeline")
-	}
-	check("start the consumer", group.consume(ctx, func(h head) {
+	startConsumer(ctx, func(h head) {
 		check("the consumer", p.handled.add(h.Writer, h.Number))
 		record(time.UnixMicro(h.SentAt))
 		<-p.backlog
-	}))
+	})
 	return p
 }
 
