@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -15,7 +16,7 @@ import (
 )
 
 const gzipText = `Browsers and the client libraries ask for gzip, but the other sections read without it. Here, four readers in Go each read a stream of 16 MB
-with order events from one node, again and again. The CPU times are for 1 MB of messages.`
+with order events from one node, again and again, and decode each event into a struct. The CPU times are for 1 MB of messages.`
 
 const (
 	plainReads = "Mainstem without compression"
@@ -55,11 +56,11 @@ func runReads(t *testing.T, s running, c bench.Config, withGzip bool) (*bench.Re
 	for stream := range c.Streams {
 		readers.Go(func() error {
 			for time.Since(began) < c.Duration {
-				n, err := readWhole(t, transport, s.writes[0]+"/"+orderStream(stream))
-				if want := int64(each * writers * (c.Size + len(","))); err != nil || n != want {
-					return fmt.Errorf("got %d bytes, want %d: %w", n, want, err)
+				count, err := readWhole(t, transport, s.writes[0]+"/"+orderStream(stream))
+				if err != nil || count != each*writers {
+					return fmt.Errorf("got %d messages, want %d: %w", count, each*writers, err)
 				}
-				total.Add(n)
+				total.Add(int64(count * c.Size))
 			}
 			return nil
 		})
@@ -73,21 +74,35 @@ func runReads(t *testing.T, s running, c bench.Config, withGzip bool) (*bench.Re
 	}}, err
 }
 
-// readWhole returns the size of the messages of a JSON stream, each with a comma.
-func readWhole(t *testing.T, transport *http.Transport, url string) (size int64, err error) {
+// order has the fields of an event that an application might use.
+type order struct {
+	Type     string
+	Customer int
+	Lines    []struct {
+		SKU      string
+		Quantity int
+	}
+}
+
+// readWhole decodes the messages of a stream, and returns their number.
+func readWhole(t *testing.T, transport *http.Transport, url string) (count int, err error) {
 	for offset, isUpToDate := "-1", false; !isUpToDate; {
 		req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, url+"?offset="+offset, nil)
 		res, err := transport.RoundTrip(req)
 		if err != nil {
-			return size, err
+			return count, err
 		}
-		n, err := io.Copy(io.Discard, res.Body)
+		body, err := io.ReadAll(res.Body)
 		res.Body.Close()
 		if err != nil || res.StatusCode != http.StatusOK || res.Uncompressed == transport.DisableCompression {
-			return size, fmt.Errorf("got %s, with gzip: %v: %w", res.Status, res.Uncompressed, err)
+			return count, fmt.Errorf("got %s, with gzip: %v: %w", res.Status, res.Uncompressed, err)
 		}
-		size += n - int64(len("[")) // The last message has a bracket in place of its comma.
+		var orders []order
+		if err := json.Unmarshal(body, &orders); err != nil {
+			return count, err
+		}
+		count += len(orders)
 		offset, isUpToDate = res.Header.Get("Stream-Next-Offset"), res.Header.Get("Stream-Up-To-Date") != ""
 	}
-	return size, nil
+	return count, nil
 }
