@@ -22,6 +22,7 @@ type readStart struct {
 	offset, last, lastLines, since, checkpoint string
 
 	isSet func(flag string) bool // An empty value often comes from a missing shell variable, and is an error.
+	now   time.Time              // Durations count back from it, so that all streams of a pattern get the same range.
 
 	firstIndex  uint64 // of the first message to print; its append can begin earlier
 	wantedIndex uint64 // of the message that a position in --offset names; 0 for none
@@ -30,7 +31,7 @@ type readStart struct {
 
 func (r *readStart) addFlags(cmd *cobra.Command, from string) {
 	f := cmd.Flags()
-	r.isSet = f.Changed
+	r.isSet, r.now = f.Changed, time.Now()
 	f.StringVar(&r.offset, "offset", from, "first `OFFSET`: -1 for the start of the stream, now for its tail, "+
 		"an offset from the server, or a position such as index:4200")
 	f.StringVarP(&r.last, "last", "n", "", "begin with the last `N` messages; without JSON, each append is a message")
@@ -99,19 +100,25 @@ func (r *readStart) noteEarlier(chunk *client.Chunk, note func(string, ...any)) 
 func (r *readStart) earliest() (string, error) {
 	switch {
 	case r.isSet("since"):
-		if at, ok := stream.ParseTime(r.since); ok {
-			return client.Since(at), nil
-		}
-		if age, err := settings.ParseDuration(r.since); err == nil && age >= 0 {
-			return client.Since(time.Now().Add(-age)), nil
-		}
-		return "", errors.New("--since: use a duration such as 1h, " + stream.TimeExamples)
+		at, err := r.parseTime("since", r.since)
+		return client.Since(at), err
 	case r.isSet("checkpoint") && r.checkpoint == "":
 		return "", errors.New("--checkpoint: the name is empty; use a name such as answer")
 	case r.checkpoint != "":
 		return client.AtCheckpoint(r.checkpoint), checkCheckpointFlag(r.checkpoint)
 	}
 	return r.offset, nil
+}
+
+// parseTime parses the value of a flag that takes a time, or a duration before now.
+func (r *readStart) parseTime(flag, value string) (time.Time, error) {
+	if at, ok := stream.ParseTime(value); ok {
+		return at, nil
+	}
+	if age, err := settings.ParseDuration(value); err == nil && age >= 0 {
+		return r.now.Add(-age), nil
+	}
+	return time.Time{}, fmt.Errorf("--%s: use a duration such as 1h, %s", flag, stream.TimeExamples)
 }
 
 // lastMessages returns the position of the last n messages, and sets firstIndex. The position tail: alone
@@ -127,7 +134,7 @@ func (r *readStart) lastMessages(ctx context.Context, c *client.Client, name str
 	r.firstIndex = *info.NextIndex - min(n, *info.NextIndex)
 	position := client.AtIndex(r.firstIndex)
 	if info.Earliest != "" {
-		if rejectionOf(checkReadable(ctx, c, name, position)).Status == http.StatusGone {
+		if rejectionOf(checkReadable(ctx, c.Read, name, position)).Status == http.StatusGone {
 			return client.Start, nil
 		}
 	}

@@ -26,6 +26,7 @@ const failedWriterHelp = "\n\nIf the stream's writer has failed or died without 
 type streamRead struct {
 	*streamCommands
 	start              readStart
+	until              string
 	output, resume     string
 	follow, lines, raw bool
 	long               bool
@@ -43,6 +44,7 @@ func (s *streamCommands) readCommand() *cobra.Command {
 			"each such line is an object." + failedWriterHelp,
 		Example: "  mainstem stream read chat --lines\n" +
 			"  mainstem stream read --pattern 'orders/*' --since 2h | grep ada@example.com\n" +
+			"  mainstem stream read --pattern 'orders/*' --since 2026-12-26 --until 2026-12-27 --json\n" +
 			"  mainstem stream read big --output data.bin --resume data.offset",
 		SuggestFor: []string{"cat"},
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -70,6 +72,10 @@ func (s *streamCommands) readCommand() *cobra.Command {
 	cmd.Flags().StringArrayVar(&r.patterns, "pattern", nil, "read all JSON streams that match this `PATTERN`, as with --long; can be repeated")
 	for _, other := range []string{"follow", "resume", "output", "last-lines"} {
 		cmd.MarkFlagsMutuallyExclusive("pattern", other)
+	}
+	cmd.Flags().StringVar(&r.until, "until", "", "end before a `TIME`, in the same form as --since (Mainstem only)")
+	for _, other := range []string{"follow", "last", "last-lines"} {
+		cmd.MarkFlagsMutuallyExclusive("until", other)
 	}
 	return cmd
 }
@@ -104,13 +110,17 @@ func (r *streamRead) addFlags(cmd *cobra.Command, from string) {
 
 func (r *streamRead) run(ctx context.Context, c *client.Client, args []string) (err error) {
 	name := args[0]
+	read, err := r.reader(c)
+	if err != nil {
+		return err
+	}
 	offset, resumed, err := r.firstOffset(ctx, c, name)
 	if err != nil {
 		return err
 	}
 	out := r.out
 	if r.output != "" {
-		if err := checkReadable(ctx, c, name, offset); err != nil {
+		if err := checkReadable(ctx, read, name, offset); err != nil {
 			return explainMissingStream(err, name, "`mainstem stream list` shows all streams")
 		}
 		f, openErr := openOutput(r.output, resumed)
@@ -119,10 +129,6 @@ func (r *streamRead) run(ctx context.Context, c *client.Client, args []string) (
 		}
 		defer func() { err = errors.Join(err, f.Close()) }()
 		out = f
-	}
-	read := c.Read
-	if r.follow {
-		read = c.Follow
 	}
 	w := &chunkWriter{out: out, lines: r.lines || r.follow, endLine: isTerminal(out)}
 	escaped := &dataWriter{out: out}
@@ -215,8 +221,8 @@ func (r *streamRead) saveTail(ctx context.Context, c *client.Client, name string
 }
 
 // checkReadable returns the error of the first read. A wrong name, offset or token must not empty the output file.
-func checkReadable(ctx context.Context, c *client.Client, name, offset string) error {
-	for _, err := range c.Read(ctx, name, offset) {
+func checkReadable(ctx context.Context, read readFunc, name, offset string) error {
+	for _, err := range read(ctx, name, offset) {
 		return err
 	}
 	return nil

@@ -102,6 +102,10 @@ func (r *streamRead) runPattern(ctx context.Context, c *client.Client, _ []strin
 	if err != nil {
 		return fmt.Errorf("--pattern: %w", err)
 	}
+	read, err := r.reader(c)
+	if err != nil {
+		return err
+	}
 	out := &dataWriter{out: r.out}
 	var w io.Writer = r.out
 	if isTerminal(r.out) && !r.raw {
@@ -119,7 +123,7 @@ func (r *streamRead) runPattern(ctx context.Context, c *client.Client, _ []strin
 			}
 			count++
 			lines := make(chan []byte)
-			g.Go(func() error { return r.sendLines(ctx, c, info.Name, lines) })
+			g.Go(func() error { return r.sendLines(ctx, c, read, info.Name, lines) })
 			return sendUnlessDone(ctx, streams, lines)
 		})
 	})
@@ -161,7 +165,7 @@ func eachMatch(ctx context.Context, c *client.Client, patterns subs.Matcher, vis
 }
 
 // sendLines reads one stream, and closes the channel. The stream can have been deleted since the listing.
-func (r *streamRead) sendLines(ctx context.Context, c *client.Client, name string, lines chan<- []byte) (err error) {
+func (r *streamRead) sendLines(ctx context.Context, c *client.Client, read readFunc, name string, lines chan<- []byte) (err error) {
 	defer close(lines)
 	defer func() {
 		if errors.Is(err, client.ErrNotFound) {
@@ -175,7 +179,7 @@ func (r *streamRead) sendLines(ctx context.Context, c *client.Client, name strin
 	if err != nil {
 		return err
 	}
-	for chunk, err := range c.Read(ctx, name, offset) {
+	for chunk, err := range read(ctx, name, offset) {
 		if err != nil {
 			return err
 		}
