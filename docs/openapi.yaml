@@ -2522,13 +2522,14 @@ components:
         last_seq: {type: integer, format: int64}
     StreamSubscription:
       type: object
-      required: [id, status, acked_offset, lag_bytes]
+      required: [id, status, state, acked_offset, lag_bytes]
       properties:
         id: {type: string}
         status: {type: string}
         acked_offset: {$ref: '#/components/schemas/Offset'}
         lag_bytes: {type: integer, format: int64}
         attempts: {type: integer, format: int64, description: Failed attempts of the next message.}
+        state: {$ref: '#/components/schemas/SubscriptionState'}
         paused_at: {type: integer, format: int64, description: In Unix milliseconds.}
         unattended_since: {type: integer, format: int64, description: In Unix milliseconds. The backlog has had no worker since then.}
     NamedEntry:
@@ -2689,7 +2690,7 @@ components:
     Subscription:
       type: object
       required: [id, subscription_id, type, pattern, streams, webhook, wake_stream, lease_ttl_ms, created_at, status,
-        description]
+        description, state]
       properties:
         id: {type: string}
         subscription_id: {type: string}
@@ -2722,6 +2723,8 @@ components:
         failing_streams: {type: integer, format: int64}
         workers: {type: array, items: {$ref: '#/components/schemas/Worker'}}
         stuck: {type: array, items: {$ref: '#/components/schemas/StuckStream'}}
+        state: {$ref: '#/components/schemas/SubscriptionState'}
+        problems: {type: array, items: {$ref: '#/components/schemas/SubscriptionProblem'}}
         paused_at: {type: integer, format: int64, description: In Unix milliseconds.}
         unattended_since: {type: integer, format: int64, description: In Unix milliseconds. The backlog has had no worker since then.}
         absent_workers: {type: integer, format: int64, description: Workers that have ignored available work for a lease period.}
@@ -2741,6 +2744,19 @@ components:
         failing: {type: boolean}
         stopping: {type: boolean}
         absent: {type: boolean, description: It has ignored available work for a lease period.}
+    SubscriptionState:
+      description: The kind of the most urgent problem that affects the processing now. Later versions can add values.
+      type: string
+      enum: [active, paused, failed, no_workers, failing, workers_died, slow]
+    SubscriptionProblem:
+      description: A part of the node's diagnosis. Lists have the most urgent problem first.
+      type: object
+      required: [kind, severity, text, fix]
+      properties:
+        kind: {type: string, enum: [paused, failed, no_workers, failing, workers_died, slow, lost]}
+        severity: {type: string, enum: [notice, warning, critical]}
+        text: {type: string, description: For people. The wording can change.}
+        fix: {type: string}
     StuckStream:
       type: object
       required: [stream, attempts]
@@ -2753,6 +2769,7 @@ components:
         worker: {type: string}
         running_since: {type: integer, format: int64, description: In Unix milliseconds.}
         crashes: {type: integer, format: int64, description: Expired leases of this message.}
+        cause: {type: string, enum: [failing, workers_died], description: 'workers_died if only leases have expired, without an error.'}
         lag: {type: integer, format: int64, description: Unacknowledged messages.}
     Link:
       type: object
@@ -2790,7 +2807,7 @@ components:
     SubscriptionEntry:
       type: object
       required: [id, type, pattern, wake_stream, webhook_url, status, pending_streams, generation, holder, retries,
-        next_attempt_at]
+        next_attempt_at, state]
       properties:
         id: {type: string}
         type: {type: string, enum: [webhook, pull-wake, fetch]}
@@ -2821,6 +2838,8 @@ components:
           minimum: 0
           maximum: 86400000
           description: The time between the starts of two wakes.
+        state: {$ref: '#/components/schemas/SubscriptionState'}
+        problems: {type: array, items: {$ref: '#/components/schemas/SubscriptionProblem'}}
         paused_at: {type: integer, format: int64, description: In Unix milliseconds.}
         unattended_since: {type: integer, format: int64, description: In Unix milliseconds. The backlog has had no worker since then.}
         absent_workers: {type: integer, format: int64, description: Workers that have ignored available work for a lease period.}
@@ -3210,6 +3229,7 @@ components:
         id: {type: string}
         reason: {type: string}
         failures: {type: integer, format: int64}
+        problems: {type: array, items: {$ref: '#/components/schemas/SubscriptionProblem'}}
     DoctorReport:
       type: object
       required: [findings, level]

@@ -1,14 +1,17 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"mainstem/cluster"
 	"mainstem/fsm"
 	"mainstem/internal/conditions"
 	"mainstem/stream"
+	"mainstem/stream/subs"
 )
 
 const (
@@ -18,6 +21,8 @@ const (
 	pendingAgeMax = time.Hour
 	// unattendedMax is also the limit of the alert NoWorkers.
 	unattendedMax = 5 * time.Minute
+	// namedBytesMax limits the list of subscriptions in a condition, whose message is cut at 600 bytes.
+	namedBytesMax = 520
 	// subscriptionsInterval is the time between two looks at all subscriptions.
 	subscriptionsInterval = 5 * time.Second
 )
@@ -71,35 +76,55 @@ func watchSubscriptions(list *conditions.List, now func() time.Time, read func()
 		current := stats()
 		list.Watch(kind, func() []conditions.Fault { return unattendedFault(current(), now(), isLong) })
 	}
-	list.Watch(conditions.SubscriptionLag, func() []conditions.Fault {
-		lagging := pending().Lagging
-		if len(lagging) == 0 {
-			return nil
-		}
-		age, note := lagOf(lagging[0], now()), ""
-		if lagging[0].IsPaused() {
-			note = ", and is paused"
-		}
-		return clusterFault(age > pendingAgeMax, "subscription %q has had unprocessed data for %s%s", lagging[0].ID, cluster.FormatAge(age), note)
-	})
+	list.Watch(conditions.SubscriptionLag, func() []conditions.Fault { return lagFault(pending(), now()) })
 }
 
-// unattendedFault names the first subscription that has had no workers for longer than unattendedMax, or else for less.
+// waitingSubscription is a subscription whose backlog has been waiting for some time.
+type waitingSubscription struct {
+	*subs.Subscription
+	age time.Duration
+}
+
+// unattendedFault names the subscriptions that have had no workers for longer than unattendedMax, or else for less.
 func unattendedFault(stats fsm.SubscriptionStats, now time.Time, isLong bool) []conditions.Fault {
-	var texts []string
+	var list []waitingSubscription
 	for _, s := range slices.Concat(stats.Groups, stats.Others) {
 		since := s.UnattendedSince(stream.TimeOf(now))
 		if age := now.Sub(time.UnixMilli(int64(since))); since != 0 && age > unattendedMax == isLong {
-			texts = append(texts, fmt.Sprintf("subscription %q has had a backlog and no workers for %s", s.ID, cluster.FormatAge(age)))
+			list = append(list, waitingSubscription{s, age})
 		}
 	}
-	switch len(texts) {
-	case 0:
-		return nil
-	case 1:
-		return clusterFault(true, "%s", texts[0])
+	return waitFault("a backlog and no workers", list)
+}
+
+func lagFault(stats fsm.SubscriptionStats, now time.Time) []conditions.Fault {
+	var list []waitingSubscription
+	for _, s := range stats.Lagging {
+		if age := lagOf(s, now); age > pendingAgeMax {
+			list = append(list, waitingSubscription{s, age})
+		}
 	}
-	return clusterFault(true, "%s; `mainstem subscription list` shows all %d", texts[0], len(texts))
+	return waitFault("unprocessed data", list)
+}
+
+// waitFault names as many subscriptions as fit into a message, the longest wait first.
+func waitFault(what string, list []waitingSubscription) []conditions.Fault {
+	slices.SortStableFunc(list, func(a, b waitingSubscription) int { return cmp.Compare(b.age, a.age) })
+	var text strings.Builder
+	for i, s := range list {
+		next := fmt.Sprintf(", %q for %s", s.ID, cluster.FormatAge(s.age))
+		if i == 0 {
+			next = fmt.Sprintf("subscription %q has had %s for %s", s.ID, what, cluster.FormatAge(s.age))
+		} else if text.Len()+len(next) > namedBytesMax {
+			fmt.Fprintf(&text, ", and %d more that `mainstem subscription list` shows", len(list)-i)
+			break
+		}
+		text.WriteString(next)
+		if s.IsPaused() {
+			text.WriteString(" (paused)")
+		}
+	}
+	return clusterFault(len(list) > 0, "%s", text.String())
 }
 
 func clusterFault(stands bool, format string, args ...any) []conditions.Fault {

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"fmt"
+	"regexp"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,6 +33,24 @@ func TestConditionsOfTimeAndSubscriptionsStartAndEnd(t *testing.T) {
 			conditions.NoWorkers:         func() { stats.Groups = unattendedFor(unattendedMax) },
 		} {
 			conditionstest.Cycle(t, kind, conditionstest.Checked(list), damage, repair)
+		}
+	})
+}
+
+func TestConditionNamesSubscriptionsWithTheLongestWaitFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for count, want := range map[int]string{
+			3:   `^subscription "s2" has had a backlog and no workers for 4s, "s1" for 3s, "s0" for 2s$`,
+			200: `^subscription "s199" has .* 3m21s, "s198" for 3m20s, .{300,450}, and 17\d more that .mainstem subscription list. shows$`,
+		} {
+			var stats fsm.SubscriptionStats
+			for i := range count {
+				stats.Groups = append(stats.Groups, unattendedFor(time.Duration(2+i)*time.Second)...)
+				stats.Groups[i].ID = subs.ID(fmt.Sprint("s", i))
+			}
+			if got := unattendedFault(stats, time.Now(), false)[0].Cause; !regexp.MustCompile(want).MatchString(got) {
+				t.Errorf("got %s, want %s", got, want)
+			}
 		}
 	})
 }

@@ -4,11 +4,8 @@ import (
 	"cmp"
 	"time"
 
-	"mainstem/cluster"
+	"mainstem/cluster/doctor/triage"
 )
-
-// RecentLoss is how long a loss of unhandled messages is reported. The console uses the same value.
-const RecentLoss = 24 * time.Hour
 
 // FailingSubscriptions describes the subscriptions whose wakes cannot be delivered, whose handlers fail, or that have
 // recently lost messages.
@@ -21,7 +18,7 @@ type FailingSubscriptions struct {
 	Losses    []SubscriptionLoss `json:"losses,omitempty"` // a limited number, in the order of their creation
 }
 
-// SubscriptionLoss is a subscription whose unhandled data a TTL or retention has removed within RecentLoss.
+// SubscriptionLoss is a subscription whose unhandled data a TTL or retention has removed within triage.RecentLoss.
 type SubscriptionLoss struct {
 	ID    string    `json:"id"`
 	Bytes uint64    `json:"bytes"` // since its creation
@@ -33,6 +30,8 @@ type FailingSubscription struct {
 	ID       string `json:"id"`
 	Reason   string `json:"reason"`   // "" until a new leader has tried a delivery
 	Failures uint32 `json:"failures"` // of deliveries; 0 if only handlers fail
+
+	Problems []triage.Problem `json:"problems,omitempty"` // the failures; a node older than 0.9.0 has only Reason
 }
 
 // subscriptionChecks returns no checks for a cluster without subscriptions.
@@ -42,20 +41,18 @@ func subscriptionChecks(x Examination) []check {
 	}
 	return []check{{name: "subscriptions", needs: anyStatus, ok: "no subscription fails", run: checkSubscriptions,
 		risk: "nobody processes the affected streams, and their data can expire before that",
-		fix: "run `mainstem subscription show ID`, and repair the handler, the receiver or the wake stream; " +
-			"`mainstem subscription skip ID STREAM` drops one failing message, and `mainstem subscription pause ID` stops the retries, " +
-			"but not TTLs and retention"},
+		fix:  "run `mainstem subscription show ID`"},
 		{name: "subscription workers", needs: everyStatus, ok: "no subscription has old unprocessed data"}}
 }
 
 func checkSubscriptions(x Examination) (results []result) {
 	for _, s := range x.Failing.Oldest {
-		if s.Failures == 0 && s.Reason != "" {
-			results = append(results, warning("", "subscription %q fails: %s", s.ID, s.Reason))
-			continue
+		if len(s.Problems) == 0 {
+			results = append(results, warning("", "subscription %q fails: %s", s.ID, cmp.Or(s.Reason, "the reason is not known yet")))
 		}
-		results = append(results, warning("", "subscription %q fails (attempt %d): %s", s.ID, s.Failures,
-			cmp.Or(s.Reason, "the leader reports the reason after its next attempt")))
+		for _, p := range s.Problems {
+			results = append(results, subscriptionResult(s.ID, p))
+		}
 	}
 	if more := x.Failing.Count - len(x.Failing.Oldest); more > 0 {
 		results = append(results, warning("", "further failing subscriptions: %d; run `mainstem subscription list`", more))
@@ -65,17 +62,19 @@ func checkSubscriptions(x Examination) (results []result) {
 
 func checkLosses(x Examination) (results []result) {
 	for _, s := range x.Failing.Losses {
-		results = append(results, warning("",
-			"subscription %q has lost messages: a TTL or retention removed %s of unhandled data, most recently %s ago",
-			s.ID, cluster.FormatBytes(int64(s.Bytes)), cluster.FormatAge(max(x.At.Sub(s.At), 0))))
+		results = append(results, subscriptionResult(s.ID, triage.Loss(s.Bytes, x.At.Sub(s.At))))
 	}
 	if more := x.Failing.LossCount - len(x.Failing.Losses); more > 0 {
 		results = append(results, warning("", "further subscriptions that have lost messages: %d; run `mainstem subscription list`", more))
 	}
 	for i := range results {
 		results[i].risk = "these messages are never handled, and more can follow; this warning ends a day after the last loss"
-		results[i].fix = "run `mainstem subscription show ID`, let the workers catch up, and raise the TTL or the retention " +
-			"above their longest outage: docs/runbooks/Consumers.md"
 	}
 	return results
+}
+
+// subscriptionResult is a warning even for a critical problem, because the cluster itself is healthy.
+func subscriptionResult(id string, p triage.Problem) result {
+	return warning("", "subscription %q: %s", id, p.Text).
+		withFix("%s For details, run `mainstem subscription show ID`, and see docs/runbooks/Consumers.md", p.Fix)
 }

@@ -150,7 +150,7 @@ func TestTheRemediesOfDoctorForAFailingHandler(t *testing.T) {
 	m := newMailer(t)
 	report := m.output("doctor")
 	m.expect(m.commandIn(report, "subscription pause"), "^paused")
-	m.expect(m.commandIn(m.output("subscription show mailer"), "subscription resume")+" mailer", "^resumed")
+	m.expect(m.commandIn(m.output("subscription show mailer"), "subscription resume"), "^resumed")
 	m.expectCursors()
 	m.answer(m.commandIn(report, "subscription skip"), "would drop the next message", "y")
 	m.expect("subscription show mailer", `orders/1 3 2 pending.* orders/2 0 1 waiting`)
@@ -175,13 +175,13 @@ func TestTheRemedyForAnUnreadableStreamKeepsItsData(t *testing.T) {
 
 func TestDoctorReportsLostMessages(t *testing.T) {
 	m := newMailer(t)
-	if report := m.output("doctor"); strings.Contains(report, "lost messages") {
+	if report := m.output("doctor"); strings.Contains(report, "unhandled data") {
 		t.Fatalf("got %s before a loss", report)
 	}
 	m.expect("stream create orders/3 --content-type=json --ttl=1s [1]", "created")
 	for _, args := range []string{"doctor", "doctor --on-server"} {
-		eventually(t, "the loss", func() bool { return strings.Contains(m.output(args), "lost messages") })
-		m.expect(args, `warning subscriptions: subscription "mailer" has lost messages: a TTL or retention removed \d+ B .* raise the TTL`)
+		eventually(t, "the loss", func() bool { return strings.Contains(m.output(args), "unhandled data") })
+		m.expect(args, `warning subscriptions: subscription "mailer": A TTL or retention removed \d+ B .* raise the TTL`)
 	}
 }
 

@@ -40,8 +40,8 @@ func TestAnOperatorFindsAndSkipsAFailingMessage(t *testing.T) {
 	failThirdMessage(t, base+"/__ds/subscriptions/mailer/fetch")
 	expectMetrics(1, 1, 1)
 	expect("subscription list", `mailer orders/\* failing 1 stream 1 mailer: The handler is failing on 1 stream`)
-	expect("subscription show mailer", `orders/1: no address status failing .* orders/1 2 3 1 failure.* pod/1 idle 0 `)
-	expect("doctor", `subscription "mailer" fails: the handler or its worker has failed on 1 of its streams`)
+	expect("subscription show mailer", `orders/1: no address Deploy a fix.* status failing .* orders/1 2 3 1 failure.* pod/1 idle 0 `)
+	expect("doctor", `subscription "mailer": The handler is failing on 1 stream`)
 	if _, overview := get(t, root+"/v1/cluster/overview"); strings.Contains(overview, "no address") {
 		t.Fatalf("the public overview has the handler's error: %s", overview)
 	}

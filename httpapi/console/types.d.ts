@@ -80,14 +80,25 @@ interface EraseStatus {
 /** A subscription with view=lag. */
 interface Subscription {
   id: string
+  problems?: Problem[]
   failing_streams?: number
   stuck?: Failure[]
   streams: { path: string; acked_offset: string; index?: number }[]
 }
 
+/** A part of the server's diagnosis of a subscription. */
+interface Problem {
+  kind: string
+  severity: "notice" | "warning" | "critical"
+  text: string
+  fix: string
+}
+
 interface Failure {
   stream: string
   attempts: number
+  crashes?: number
+  cause?: "failing" | "workers_died"
   index?: number
   error?: string
   /** The offset or the position of the message. The console adds it. */

@@ -2,6 +2,7 @@ package folders
 
 import (
 	"mainstem/auth"
+	"mainstem/cluster/doctor/triage"
 	"mainstem/httpapi/replica"
 	"mainstem/stream"
 	"mainstem/stream/subs"
@@ -38,6 +39,7 @@ type linkedSubscription struct {
 
 	PausedAt        stream.Time `json:"paused_at,omitempty"`
 	UnattendedSince stream.Time `json:"unattended_since,omitempty"`
+	State           triage.Kind `json:"state"`
 }
 
 // details returns the body of GET /v1/streams?name=NAME. Like the listing, it treats a stream that the client may not
@@ -111,11 +113,12 @@ func (d *streamDetails) addSubscriptions(all Subscriptions, s *stream.State, now
 		default:
 			acked = 0
 		}
+		state := triage.StateIn(sub, l, now)
 		if !l.IsFailing() {
 			l.Attempts = 0
 		}
 		d.Subscriptions = append(d.Subscriptions,
-			linkedSubscription{sub.ID, sub.Status(), l.Acked.String(), s.End - acked, l.Attempts, sub.PausedAt, sub.UnattendedSince(now)})
+			linkedSubscription{sub.ID, sub.Status(), l.Acked.String(), s.End - acked, l.Attempts, sub.PausedAt, sub.UnattendedSince(now), state})
 		return true
 	})
 }

@@ -15,6 +15,7 @@ import (
 
 	"mainstem/cluster"
 	"mainstem/cluster/doctor"
+	"mainstem/cluster/doctor/triage"
 	"mainstem/cluster/vitals"
 	"mainstem/httpapi/adminapi/wire"
 	"mainstem/internal/tasks"
@@ -71,6 +72,7 @@ type Config struct {
 	DeliveryErrors func() map[uint64]string
 	// EachSubscription visits the subscriptions of this node in the order of their creation. nil: there are none.
 	EachSubscription func(visit func(*subs.Subscription) bool)
+	Groups           triage.Source
 }
 
 // Collector records the history of this node, and combines it with that of the other members.

@@ -2,11 +2,13 @@ package overview
 
 import (
 	"context"
-	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"mainstem/cluster/doctor"
+	"mainstem/cluster/doctor/triage"
+	"mainstem/stream"
 	"mainstem/stream/subs"
 )
 
@@ -23,28 +25,39 @@ func (c *Collector) failingSubscriptions(ctx context.Context) *doctor.FailingSub
 	c.cfg.EachSubscription(func(s *subs.Subscription) bool {
 		failing.Total++
 		addRecentLoss(failing, s)
-		deliveryFails := s.Failed && (s.Pending > 0 || s.WakeID != "") // Without work, no delivery would end the failure.
-		if !deliveryFails && s.Group.FailingLinks == 0 {
+		if !triage.DeliveryFails(s) && s.Group.FailingLinks == 0 {
 			return true
 		}
 		failing.Count++
-		switch {
-		case failing.Count > failingListedMax:
-		case deliveryFails:
-			failing.Oldest = append(failing.Oldest, doctor.FailingSubscription{
-				ID: string(s.ID), Reason: s.FailureReason(webhookErrors()[s.Number]), Failures: s.Retries})
-		default: // The overview can be public, so it has neither stream names nor handler errors.
-			failing.Oldest = append(failing.Oldest, doctor.FailingSubscription{
-				ID: string(s.ID), Reason: fmt.Sprintf("the handler or its worker has failed on %d of its streams", s.Group.FailingLinks)})
+		if failing.Count <= failingListedMax {
+			failing.Oldest = append(failing.Oldest, c.describeFailing(s, webhookErrors))
 		}
 		return true
 	})
 	return failing
 }
 
+func (c *Collector) describeFailing(s *subs.Subscription, webhookErrors func() map[uint64]string) doctor.FailingSubscription {
+	f, webhookError := doctor.FailingSubscription{ID: string(s.ID)}, ""
+	if s.Failed {
+		webhookError = webhookErrors()[s.Number]
+	}
+	d, err := triage.Of(s, c.cfg.Groups, webhookError, stream.TimeOf(time.Now()))
+	f.Problems = slices.DeleteFunc(d.Problems, func(p triage.Problem) bool { return !p.IsFailure() })
+	switch {
+	case triage.DeliveryFails(s):
+		f.Reason, f.Failures = s.FailureReason(webhookError), s.Retries
+	case err != nil:
+		f.Reason = "the node cannot read its streams"
+	case len(f.Problems) > 0:
+		f.Reason = f.Problems[0].Text
+	}
+	return f
+}
+
 func addRecentLoss(to *doctor.FailingSubscriptions, s *subs.Subscription) {
 	at := time.UnixMilli(int64(s.Lost.At)).UTC()
-	if s.Lost.At == 0 || time.Since(at) >= doctor.RecentLoss {
+	if s.Lost.At == 0 || time.Since(at) >= triage.RecentLoss {
 		return
 	}
 	to.LossCount++

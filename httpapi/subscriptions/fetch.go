@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"mainstem/cluster/doctor/triage"
 	"mainstem/httpapi/admit"
 	"mainstem/httpapi/request"
 	"mainstem/stream"
@@ -15,9 +16,8 @@ import (
 
 // Groups reads the consumer groups in the local database. *fsm.Machine implements it and documents the methods.
 type Groups interface {
+	triage.Source
 	Worker(number uint64, name string) (*subs.Worker, error)
-	EachWorker(number uint64, visit func(*subs.Worker) bool) error
-	EachLinkError(number uint64, visit func(name stream.Name, text string) bool) error
 	WatchGroup(number uint64, worker string) (changed <-chan struct{}, workerChanged func() bool, enqueue func(subs.Demand), stop func())
 	ReuseIterators() (stop func())
 	IndexAt(name stream.Name, o stream.Offset) (uint64, error)

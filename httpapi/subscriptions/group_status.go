@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mainstem/auth"
+	"mainstem/cluster/doctor/triage"
 	"mainstem/httpapi/forwarded"
 	"mainstem/httpapi/request"
 	"mainstem/stream"
@@ -49,6 +50,8 @@ type stuckBody struct {
 	RetryAt      stream.Time `json:"retry_at,omitempty"`
 	Worker       string      `json:"worker,omitempty"`
 	RunningSince stream.Time `json:"running_since,omitempty"`
+
+	Cause triage.Kind `json:"cause,omitempty"`
 }
 
 // describeGroup returns the workers of a subscription, and its streams that fail or make no progress.
@@ -98,6 +101,7 @@ func (a *API) describeGroup(c *request.Context, sub *subs.Subscription) (b group
 
 func (a *API) describeStuck(l subs.LinkInfo, text string) stuckBody {
 	b := stuckBody{Stream: l.Name, Attempts: l.Work.Attempts, Crashes: l.Work.Crashes, Error: text, RetryAt: l.Work.DeadlineAt()}
+	b.Cause = triage.CauseOf(l.Work)
 	if !l.Work.IsFailing() {
 		b.Attempts = 0
 	}

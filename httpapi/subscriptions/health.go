@@ -1,6 +1,7 @@
 package subscriptions
 
 import (
+	"mainstem/cluster/doctor/triage"
 	"mainstem/stream"
 	"mainstem/stream/subs"
 )
@@ -10,6 +11,9 @@ const lagsMax = 1000
 
 // healthBody has the members that show whether a subscription needs attention, in its description and in the listing.
 type healthBody struct {
+	State    triage.Kind      `json:"state"`
+	Problems []triage.Problem `json:"problems,omitempty"`
+
 	PausedAt        stream.Time `json:"paused_at,omitempty"`
 	UnattendedSince stream.Time `json:"unattended_since,omitempty"`
 	AbsentWorkers   int         `json:"absent_workers,omitempty"`
@@ -29,16 +33,15 @@ type lagBody struct {
 	RetryAt stream.Time `json:"retry_at,omitempty"` // the end of a wait
 }
 
-func (a *API) describeHealth(s *subs.Subscription) (healthBody, error) {
+func (a *API) describeHealth(s *subs.Subscription, webhookError string) (healthBody, error) {
 	now := a.Replica.LatestLogTime()
-	b := healthBody{PausedAt: s.PausedAt, UnattendedSince: s.UnattendedSince(now), StuckStreams: s.Group.StuckLinks,
-		WaitingStreams: s.Group.WaitingLinks, LostStreams: s.Lost.Streams, LostBytes: s.Lost.Bytes, LostAt: s.Lost.At}
-	if a.Groups == nil {
-		return b, nil
-	}
-	workers, err := s.Attendance(a.Groups.EachWorker, now)
-	b.AbsentWorkers, b.RunningSince = workers.Absent, workers.RunningSince
-	return b, err
+	d, err := triage.Of(s, a.Groups, webhookError, now)
+	return healthBody{
+		State: d.State, Problems: d.Problems, PausedAt: s.PausedAt, UnattendedSince: s.UnattendedSince(now),
+		AbsentWorkers: d.Workers.Absent, RunningSince: d.Workers.RunningSince,
+		StuckStreams: s.Group.StuckLinks, WaitingStreams: s.Group.WaitingLinks,
+		LostStreams: s.Lost.Streams, LostBytes: s.Lost.Bytes, LostAt: s.Lost.At,
+	}, err
 }
 
 func (a *API) describeLags(links []subs.LinkInfo, into []linkBody) {

@@ -240,13 +240,9 @@ func (a *API) show(c *request.Context, id subs.ID) error {
 }
 
 func (a *API) writeSubscription(c *request.Context, status int, sub *subs.Subscription) error {
-	ctx := c.Ctx()
 	body, err := a.describe(c, sub)
 	if err != nil {
 		return err
-	}
-	if sub.Failed {
-		body.LastError = sub.FailureReason(a.deliveryErrors(ctx)[sub.Number])
 	}
 	return c.WriteJSON(status, body)
 }
@@ -275,11 +271,14 @@ func (a *API) describe(c *request.Context, sub *subs.Subscription) (*subscriptio
 	for i, l := range links {
 		b.Streams[i] = linkBody{Path: l.Name, LinkType: l.Type(), AckedOffset: l.Acked.String()}
 	}
+	if sub.Failed {
+		b.LastError = sub.FailureReason(a.deliveryErrors(c.Ctx())[sub.Number])
+	}
 	b.groupBody, err = admit.Do(c.Ctx(), &c.Permit, admit.Scan, func() (_ groupBody, err error) {
 		if c.Request().URL.Query().Get("view") == "lag" {
 			a.describeLags(links, b.Streams)
 		}
-		if b.healthBody, err = a.describeHealth(sub); err != nil {
+		if b.healthBody, err = a.describeHealth(sub, b.LastError); err != nil {
 			return groupBody{}, err
 		}
 		return a.describeGroup(c, sub)
@@ -356,7 +355,7 @@ func (a *API) list(c *request.Context) error {
 			return false
 		}
 		listed := describeListed(sub, deliveryErrors[sub.Number])
-		listed.healthBody, err = a.describeHealth(sub)
+		listed.healthBody, err = a.describeHealth(sub, listed.LastError)
 		page.Subscriptions, page.Next = append(page.Subscriptions, listed), strconv.FormatUint(sub.Number, 10)
 		return err == nil
 	})

@@ -73,6 +73,7 @@ func (s *server) overviewConfig() overview.Config {
 		NodeID: s.cfg.Cluster.NodeID, Cluster: s.node.Cluster, Metrics: s.metrics, Vitals: s.node.Vitals,
 		CountStreams: s.node.Engine.CountStreams, LastBackup: s.node.LastBackup,
 		DeliveryErrors: s.node.Webhooks.LastErrors, EachSubscription: s.node.Machine.EachSubscription,
+		Groups:        s.node.Machine,
 		LeaderChanged: func() <-chan struct{} { return s.node.Cluster.Group().Leader().Changed },
 	}
 	if _, port, err := net.SplitHostPort(s.cfg.Peers.GossipAddr); err == nil && s.cfg.RefusesPeers() == nil {

@@ -45,7 +45,15 @@ func (s *Subscription) IsAbsent(w *Worker, now stream.Time) bool {
 
 // UnattendedSince returns since when a backlog has had no worker, or 0 if that is less than a lease period.
 func (s *Subscription) UnattendedSince(now stream.Time) stream.Time {
-	if s.Group.Busy+s.Group.Leased > 0 || s.IsPaused() {
+	if s.IsPaused() {
+		return 0
+	}
+	return s.WithoutWorkersSince(now)
+}
+
+// WithoutWorkersSince is UnattendedSince that also applies during a pause, in which live workers keep reporting.
+func (s *Subscription) WithoutWorkersSince(now stream.Time) stream.Time {
+	if s.Group.Busy+s.Group.Leased > 0 {
 		return 0
 	}
 	return s.ignoredSince(s.Group.FetchedAt, now)

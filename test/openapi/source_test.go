@@ -62,9 +62,10 @@ var schemaOfType = map[string]map[string]string{
 	"cluster/gossip": {"Conflict": "Conflict"},
 	"cluster/doctor": {"Report": "DoctorReport", "Finding": "Finding", "FailingSubscriptions": "FailingSubscriptions",
 		"FailingSubscription": "FailingSubscription", "SubscriptionLoss": "SubscriptionLoss"},
-	"storage/datadir": {"LastBackup": "CompletedBackup"},
-	"stream/subs":     {"StreamBody": "WakeStream"},
-	"node/deliver":    {"wakeBody": "Wake"},
+	"cluster/doctor/triage": {"Problem": "SubscriptionProblem"},
+	"storage/datadir":       {"LastBackup": "CompletedBackup"},
+	"stream/subs":           {"StreamBody": "WakeStream"},
+	"node/deliver":          {"wakeBody": "Wake"},
 }
 
 // addedFields has the fields that a handler adds to the JSON of a type, and whether each can be omitted.

@@ -40,7 +40,8 @@ func newSubscriptionCommand(in Invocation) *cobra.Command {
 		&cobra.Command{
 			Use: "list", Short: "List the subscriptions", Args: noArgs, Aliases: []string{"ls"},
 			Long: "List the subscriptions with their status, backlog and workers, followed by any problems. The status is " +
-				"failing if the handler fails on some streams, failed if a webhook or wake stream cannot be reached, " +
+				"failing if the handler fails on some streams, workers died if their leases keep expiring, " +
+				"failed if a webhook or wake stream cannot be reached, " +
 				"paused after `mainstem subscription pause`, no workers for an unattended backlog, and slow for a handler " +
 				"call that has run for five minutes. The problems go to standard error. In scripts, use --json.",
 			RunE: func(cmd *cobra.Command, _ []string) error { return s.list(cmd.Context()) },

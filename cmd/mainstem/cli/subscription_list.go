@@ -35,8 +35,8 @@ func (s *subscriptionCommands) list(ctx context.Context) error {
 		return err
 	}
 	for _, sub := range list {
-		for _, problem := range sub.problems() {
-			fmt.Fprintf(s.notes, "%s: %s\n", cellText(sub.ID), problem)
+		for _, problem := range sub.Problems {
+			fmt.Fprintf(s.notes, "%s: %s\n", cellText(sub.ID), cellText(problem.Text))
 		}
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"mainstem/cluster"
+	"mainstem/cluster/doctor/triage"
 )
 
 // A report fits on a terminal of 80 by 24 characters, between the command and the next prompt.
@@ -63,7 +64,10 @@ func newSubscriptionReport(d subscriptionDetails, out io.Writer) subscriptionRep
 
 // screen returns the longest report that fits on a screen.
 func (r subscriptionReport) screen() string {
-	r.LastError, r.rows = shortCell(r.LastError), slices.Clone(r.rows)
+	r.Problems, r.rows = slices.Clone(r.Problems), slices.Clone(r.rows)
+	for i, p := range r.Problems {
+		r.Problems[i].Text = shortCell(p.Text)
+	}
 	for i, row := range r.rows {
 		r.rows[i].lastError = shortCell(row.lastError)
 	}
@@ -81,7 +85,7 @@ func (r subscriptionReport) screen() string {
 func (r subscriptionReport) text(streamsMax, othersMax int) string {
 	var text strings.Builder
 	w := newTable(&text)
-	if problems := append(r.problems(), r.distinctErrors(othersMax)...); len(problems) > 0 {
+	if problems := r.problemLines(othersMax); len(problems) > 0 {
 		fmt.Fprint(w, strings.Join(problems, "\n"), "\n\n")
 	}
 	r.printFacts(w)
@@ -95,6 +99,18 @@ func (r subscriptionReport) text(streamsMax, othersMax int) string {
 	printOmitted(w, len(r.Workers)-othersMax, "worker")
 	w.Flush()
 	return text.String()
+}
+
+// problemLines returns the node's diagnosis, the errors of streams, and the fix of the most urgent problem.
+func (r subscriptionReport) problemLines(errorsMax int) (lines []string) {
+	for _, p := range r.Problems {
+		lines = append(lines, cellText(p.Text))
+	}
+	lines = append(lines, r.distinctErrors(errorsMax)...)
+	if len(r.Problems) > 0 {
+		lines = append(lines, cellText(r.Problems[0].Fix))
+	}
+	return lines
 }
 
 // distinctErrors returns each error once, with the first stream that has it.
@@ -203,6 +219,8 @@ func (s linkedStream) state() string {
 // history returns the failure counts as a prefix of the state.
 func (s stuckStream) history() string {
 	switch {
+	case s.Cause == triage.WorkersDied:
+		return withUnit(s.Crashes, "worker") + " died, "
 	case s.Crashes > 0 && s.Attempts > 0:
 		return fmt.Sprintf("%s (%d crashed), ", withUnit(s.Attempts, "failure"), s.Crashes)
 	case s.Attempts > 0:

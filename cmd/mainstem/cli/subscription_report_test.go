@@ -9,12 +9,15 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"mainstem/cluster/doctor/triage"
 )
 
 // troubledSubscription has 5,000 streams, whose lag is their number, and 100 dead workers.
 func troubledSubscription() (d subscriptionDetails) {
 	at := time.Now().Add(-9 * time.Second).UnixMilli()
-	d.subscriptionHealth = subscriptionHealth{Status: "active", Pending: 4999, UnattendedSince: at, LostAt: at, LostBytes: 20}
+	d.subscriptionHealth = subscriptionHealth{State: "no_workers", Pending: 4999, Problems: []triage.Problem{
+		{Text: "No worker has taken work for 9s.", Fix: "Check that the workers are running."}, triage.Loss(20, 9*time.Second)}}
 	for i := range uint64(5000) {
 		d.Streams = append(d.Streams, linkedStream{fmt.Sprint("orders/", i), "glob", "OFFSET", new(uint64(7)), &i, i > 0, 0})
 	}
@@ -37,12 +40,11 @@ func TestReportFitsAScreenWithTheProblemFirst(t *testing.T) {
 		wantText(t, newSubscriptionReport(d, io.Discard).screen(), `^No worker has taken work for 9s.* removed 20 B .* status no workers `+
 			`.* STATE orders/4999 7 4999 pending orders/4998 .* more streams.* pod/0 absent `)
 		for i, s := range d.Streams[:100] {
-			d.Failing++
 			d.Stuck = append(d.Stuck, stuckStream{Stream: s.Path, Index: s.Index, Lag: s.Lag, Attempts: 5, Crashes: 2,
 				Error: fmt.Sprint("\x1b\n", i, strings.Repeat("x", 250))})
 		}
 		got := newSubscriptionReport(d, io.Discard).screen()
-		wantText(t, got, `lost its worker on 100 streams. orders/0: \\u001b\\u000a0x+\.\.\. .* STATE orders/0 7 0 5 failures \(2 crashed\), waiting`)
+		wantText(t, got, `9s ago. orders/0: \\u001b\\u000a0x+\.\.\. .*are running. .* STATE orders/0 7 0 5 failures \(2 crashed\), waiting`)
 		if lines := regexp.MustCompile(`.{1,80}\n?|\n`).FindAllString(got, -1); len(lines) > 22 {
 			t.Fatalf("got %d lines, want at most 22:\n%s", len(lines), got)
 		}
@@ -52,7 +54,7 @@ func TestReportFitsAScreenWithTheProblemFirst(t *testing.T) {
 func TestReportCutsLongTextsOnlyOnAScreen(t *testing.T) {
 	long := strings.Repeat("\x01", 255) + "end"
 	d := troubledSubscription()
-	d.LastError, d.Description, d.Stuck = long, &long, []stuckStream{{Stream: "orders/1", Attempts: 1, Error: long}}
+	d.Problems[0].Text, d.Description, d.Stuck = long, &long, []stuckStream{{Stream: "orders/1", Attempts: 1, Error: long}}
 	report := newSubscriptionReport(d, io.Discard)
 	if got := report.screen(); screenHeight(got) > screenLines {
 		t.Fatalf("got %d lines:\n%s", screenHeight(got), got)
@@ -83,13 +85,10 @@ func TestSubscriptionCommandsRecogniseATerminal(t *testing.T) {
 
 func TestListNamesEachState(t *testing.T) {
 	for want, health := range map[string]subscriptionHealth{
-		"active 0 streams 2":    {RunningSince: time.Now().UnixMilli()},
-		"slow 0 streams 2":      {RunningSince: 1},
-		"failing 0 streams 2":   {Failing: 1},
-		"paused 0 streams 2":    {Failing: 1, PausedAt: 1},
-		"no workers 1 stream 0": {Pending: 1, Failing: 1, UnattendedSince: 1, AbsentWorkers: 2},
+		"active 0 streams 2":    {State: "active"},
+		"unknown 0 streams 2":   {},
+		"no workers 1 stream 0": {State: "no_workers", Pending: 1, AbsentWorkers: 2},
 	} {
-		health.Status = "active"
 		var out strings.Builder
 		if err := printSubscriptions(&out, []subscriptionSummary{{subscriptionHealth: health, ID: "mailer", Workers: 2}}); err != nil {
 			t.Fatal(err)

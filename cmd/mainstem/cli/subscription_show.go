@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mainstem/cluster"
+	"mainstem/cluster/doctor/triage"
 )
 
 // subscriptionDetails contains the printed fields of a subscription (§6.3).
@@ -47,6 +48,7 @@ type stuckStream struct {
 	Stream, Error, Worker string
 	Index, Lag            *uint64
 	Attempts, Crashes     uint64
+	Cause                 triage.Kind
 	RetryAt               int64 `json:"retry_at"`
 	RunningSince          int64 `json:"running_since"`
 }

@@ -3,7 +3,8 @@
 import { activeOrigin, session } from "./api.js"
 import { button, h, snippet } from "./dom.js"
 import { count, quote } from "./format.js"
-import { subscriptionLink } from "./subscription.js"
+import { inline } from "./prose.js"
+import { problemsOf, subscriptionLink } from "./subscription.js"
 
 /**
  * findFailure returns the failing cursor of a subscription in a stream. A stream without indexes has only an offset.
@@ -27,14 +28,17 @@ const skipCommand = (id, { stream, index }) => ["mainstem subscription skip",
 export function failureBanner(subscription, failure, seek) {
   const link = subscriptionLink(subscription), { failing_streams: failing = 0, stuck = [] } = subscription
   if (!failure && failing > stuck.filter((s) => s.attempts).length) {
-    return h("p.banner.warning", link, ` is failing on ${count(failing, "stream")}. The server has details only for some others.`)
+    return h("p.banner.warning", link, ` has failed attempts in ${count(failing, "stream")}. The server has details only for some others.`)
   }
   if (!failure) return h("p.banner.ok", link, " is not failing on this stream.")
   const message = failure.index === undefined ? "its next message" : `message ${failure.index}`
+  const haveWorkersDied = failure.cause === "workers_died"
+  const summary = haveWorkersDied ? [`${count(failure.crashes, "worker")} of `, link, ` died while handling ${message}.`]
+    : [link, ` is failing on ${message}, after ${count(failure.attempts, "attempt")}.`]
+  const advice = haveWorkersDied ? h("p", inline(problemsOf(subscription).find((p) => p.kind === failure.cause)?.fix ?? ""))
+    : [h("p", "Deploy a fix, or skip the message. It then stays in the stream, but this subscription does not handle it."),
+      snippet(skipCommand(subscription.id, failure))]
   return h("div.banner.warning.stack.failure",
-    h("p.row", h("strong.grow", link, ` is failing on ${message}, after ${count(failure.attempts, "attempt")}.`),
-      failure.position && button("Show it", () => seek(failure.position), "plain", `at ${failure.position}`)),
-    failure.error && h("pre", failure.error),
-    h("p", "Deploy a fix, or skip the message. It then stays in the stream, but this subscription does not handle it."),
-    snippet(skipCommand(subscription.id, failure)))
+    h("p.row", h("strong.grow", summary), failure.position && button("Show it", () => seek(failure.position), "plain", `at ${failure.position}`)),
+    failure.error && h("pre", failure.error), advice)
 }

@@ -1,10 +1,9 @@
-// The state and the problems of a subscription, from an entry of the list or from its own description.
+// Subscriptions, from an entry of the list or from their own description. The server decides their state and problems.
 import { getJSON, request, session } from "./api.js"
 import { badge, button, displayName, h, toast } from "./dom.js"
-import { bytes, count, relative, wholeDuration } from "./format.js"
+import { count } from "./format.js"
 
-// The CLI and the alert MainstemStreamsStuck use the same value.
-const SLOW_CALL_MS = 5 * 60_000
+const TONES = { active: "ok", failed: "critical", no_workers: "critical", failing: "warning", workers_died: "warning", slow: "warning" }
 
 const pathOf = (id) => `${session.base_path}/__ds/subscriptions/${encodeURIComponent(id)}`
 export const listSubscriptions = (after = "") =>
@@ -23,33 +22,12 @@ export const patternsOf = ({ pattern, patterns = pattern ? [pattern] : [], exclu
   [patterns, exclude].filter((list) => list.length).map((list) => list.map(displayName).join(", ")).join(" except ")
 export const timersOf = (s) => s.waiting_streams && count(s.waiting_streams, "waiting timer")
 
-// A paused subscription has no unattended_since, because no worker could take its work.
-const areWorkersAbsent = (s) => s.absent_workers > 0 && s.absent_workers >= (s.worker_count ?? s.workers?.length)
-const hasSlowCall = (s) => Date.now() - s.running_since >= SLOW_CALL_MS
-const age = (time) => wholeDuration(Math.max(1, (Date.now() - time) / 1000))
+// After a failover, the response can come from an older node, which sends no state.
+export const subscriptionState = ({ state = "unknown" }) => badge(state[0].toUpperCase() + state.slice(1).replaceAll("_", " "), TONES[state])
 
-export const subscriptionState = (s) => s.paused_at ? badge("Paused")
-  : s.status === "failed" ? badge("Failed", "critical")
-    : s.unattended_since ? badge("No workers", "critical")
-      : s.failing_streams || s.attempts ? badge("Failing", "warning")
-        : hasSlowCall(s) ? badge("Slow", "warning") : badge("Active", "ok")
-
-// problemsOf returns what needs an operator's attention, most urgent first.
-export const problemsOf = (s) => [
-  s.paused_at && { kind: "paused", text: `Paused for ${age(s.paused_at)}.`, fix: "Workers wait until you resume it. TTLs and retention keep removing data." },
-  s.paused_at && areWorkersAbsent(s) && { kind: "absent", text: "All its workers are absent.",
-    fix: "Check that they are running before you resume it." },
-  s.last_error && { kind: "delivery", text: `Delivery is failing: ${s.last_error}`, fix: "Mainstem keeps retrying." },
-  s.unattended_since && { kind: "unattended", text: `No worker has taken work for ${age(s.unattended_since)}.`,
-    fix: "Check that the workers are running." },
-  hasSlowCall(s) && { kind: "slow", text: `A handler call has been running for ${age(s.running_since)}.`,
-    fix: "If it hangs, restart its worker. The messages of its running calls are then delivered again." },
-  // The expired leases of dead workers count as failures, but the handler is then not at fault.
-  s.failing_streams && !s.unattended_since && { kind: "failing", text: `The handler is failing on ${count(s.failing_streams, "stream")}.`,
-    fix: "Deploy a fix, or skip the failing messages, which are then never handled." },
-  s.lost_at && { kind: "lost", text: `A TTL or retention removed ${bytes(s.lost_bytes)} of unhandled data.`,
-    fix: ["This affected ", count(s.lost_streams, "stream"), ", most recently ", relative(s.lost_at), "."] },
-].filter(Boolean)
+/** @type {(s: Subscription) => Problem[]} the most urgent one first */
+export const problemsOf = (s) => s.problems ?? []
+export const needsAttention = (s) => problemsOf(s).some((p) => p.severity !== "notice")
 
 export function pauseButton(s, update) {
   const [text, action, result] = s.paused_at ? ["Resume", "/resume", "has resumed."]

@@ -1,6 +1,7 @@
 import { getCluster, getText } from "../lib/api.js"
 import { badge, body, button, card, fill, go, h, heading, snippet, table } from "../lib/dom.js"
 import { count } from "../lib/format.js"
+import { inline } from "../lib/prose.js"
 import { since } from "./cluster.js"
 
 export default async function health() {
@@ -40,10 +41,3 @@ const markdown = (text) => text.replace(/^# .*/, "").split(/^ *```.*\n/m).map((p
   ? snippet(part.trimEnd())
   : part.trim().split(/\n\n+/).map((block) => block.startsWith("#") ? h("h3", block.replace(/^#+ /, ""))
     : h("p.prose", inline(block.replace(/\n(?!\d+\. |[-|]) */g, " ")))))
-
-// link leads to a page of the manual on this node. The targets are those of runbooks, or paths from findings.
-const link = (text, target) => h("a", { href: new URL(target, `${location.origin}/docs/runbooks/`), target: "_blank" }, text)
-
-const inline = (text) => text.replaceAll("**", "").split(/(\[[^\]]+\]\([\w./#-]+\)|`[^`]*`|\bdocs\/[\w/-]+\.md)/)
-  .map((part, i) => i % 2 === 0 ? part : part[0] === "`" ? h("code", part.slice(1, -1))
-    : part[0] === "[" ? link(...part.replaceAll("`", "").slice(1, -1).split("](")) : link(part, `/${part}`))

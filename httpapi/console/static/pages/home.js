@@ -12,11 +12,11 @@ import { followFolder, writtenAt } from "../lib/folder.js"
 import { bytes, count, curl, duration, number, quote, relative } from "../lib/format.js"
 import { findInner, inner, innerSwitch } from "../lib/inner.js"
 import { titleLink } from "../lib/labels.js"
-import { listSubscriptions, problemsOf } from "../lib/subscription.js"
+import { listSubscriptions, needsAttention, problemsOf } from "../lib/subscription.js"
 import { since, summary } from "./cluster.js"
 import { createStream, stateBadge } from "./streams.js"
 
-const RECENT_SHOWN = 6, RECENT_KEPT = 50, SUBSCRIPTIONS_SHOWN = 10, LOSS_SHOWN_MS = 24 * 3600_000
+const RECENT_SHOWN = 6, RECENT_KEPT = 50, SUBSCRIPTIONS_SHOWN = 10
 
 export default async function home({ poll, signal }) {
   const totals = h("div.stack.current"), charts = h("div.columns.current"), start = h("div.stack")
@@ -60,19 +60,15 @@ export default async function home({ poll, signal }) {
     needsKey, totals, charts, start, usage]
 }
 
-// The overview has the failures of all subscriptions. The first page of their list adds the other problems.
+// The first page of the list has all problems of its subscriptions. The overview adds the failures of the others.
 function subscriptionProblems(failing, listed) {
-  const pageOf = (s) => `subscription/${encodeURIComponent(s.id)}`, more = failing?.count - failing?.oldest.length
-  const isShown = (s, kind) => kind === "lost" ? Date.now() - s.lost_at < LOSS_SHOWN_MS : kind !== "delivery" && kind !== "failing"
-  const others = listed.map((s) => [s, problemsOf(s).filter((p) => isShown(s, p.kind))]).filter(([, all]) => all.length)
-    .sort(([a], [b]) => Boolean(a.paused_at) - Boolean(b.paused_at))
-  const shown = others.slice(0, SUBSCRIPTIONS_SHOWN)
-  const isExplained = ({ id }) => shown.some(([s]) => s.id === id && (s.paused_at || s.unattended_since))
-  return [...shown.map(([s, all]) => [`Subscription ${s.id}`, all.map((p) => p.text).join(" "), pageOf(s)]),
-    others.length > SUBSCRIPTIONS_SHOWN && [count(others.length - SUBSCRIPTIONS_SHOWN, "further subscription"), "", "subscriptions"],
-    ...(failing?.oldest ?? []).filter((s) => !isExplained(s)).map((s) => [`Subscription ${s.id} fails`,
-      [s.reason || "the next attempt gives the reason", s.failures > 0 && ` (${count(s.failures, "attempt")})`], pageOf(s)]),
-    more > 0 && [count(more, "further failing subscription"), "", "subscriptions"]]
+  const unlisted = (failing?.oldest ?? []).filter(({ id }) => !listed.some((s) => s.id === id))
+  const all = [...listed, ...unlisted].filter((s) => needsAttention(s) || s.paused_at)
+    .sort((a, b) => needsAttention(b) - needsAttention(a))
+  const textOf = (s) => problemsOf(s).filter((p) => p.severity !== "notice" || p.kind === "paused").map((p) => p.text).join(" ")
+  const hasMore = all.length > SUBSCRIPTIONS_SHOWN || failing?.count > failing?.oldest.length
+  return [...all.slice(0, SUBSCRIPTIONS_SHOWN).map((s) => [`Subscription ${s.id}`, textOf(s), `subscription/${encodeURIComponent(s.id)}`]),
+    hasMore && ["Further subscriptions have problems", "", "subscriptions"]]
 }
 
 function problems(status, overview, findings, subscriptions) {

@@ -1,13 +1,14 @@
 import { badge, card, empty, facts, h, heading, refill, streamLink, table } from "../lib/dom.js"
 import { count, duration, number, relative } from "../lib/format.js"
+import { inline } from "../lib/prose.js"
 import { getSubscription, kindOf, patternsOf, pauseButton, problemsOf, subscriptionState, timersOf } from "../lib/subscription.js"
 
 const STREAMS_SHOWN = 100
 
 function problemBanner(s) {
-  const problems = problemsOf(s), isDown = s.unattended_since || s.status === "failed"
+  const problems = problemsOf(s), isDown = problems.some((p) => p.severity === "critical")
   return problems.length > 0 && h(`div.banner.${isDown ? "critical" : "warning"}`,
-    problems.map((p) => h("p", h("strong", p.text), " ", p.fix)),
+    problems.map((p) => h("p", h("strong", p.text), " ", inline(p.fix))),
     h("p", h("a", { href: "/docs/runbooks/Consumers.md", target: "_blank" }, "Runbook")))
 }
 
@@ -42,6 +43,11 @@ function streamState(s) {
   return s.lag > 0 ? "Waiting for the close" : "Up to date"
 }
 
+function failures(s) {
+  if (s.cause === "workers_died") return `${count(s.crashes, "worker")} died`
+  if (s.attempts) return [number(s.attempts), s.crashes && h("small", ` (${number(s.crashes)} crashed)`)]
+}
+
 function streamTable(subscription) {
   const all = streamRows(subscription), rows = all.slice(0, STREAMS_SHOWN), hasFailures = rows.some((s) => s.attempts)
   if (!all.length) {
@@ -53,7 +59,7 @@ function streamTable(subscription) {
     Position: (s) => s.index?.toString(),
     Lag: (s) => s.lag === undefined ? undefined : count(s.lag, "message"),
     State: streamState,
-    Failures: hasFailures && ((s) => s.attempts ? [number(s.attempts), s.crashes && h("small", ` (${number(s.crashes)} crashed)`)] : undefined),
+    Failures: hasFailures && failures,
     "Last error": hasFailures && ((s) => s.error && h("p", s.error)),
   }), h("p.bar.muted", more > 0 && `And ${count(more, "more stream")}. `, "The position is the index of the next message to handle.")]
 }

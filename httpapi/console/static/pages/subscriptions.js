@@ -1,8 +1,8 @@
 import { button, confirmByName, empty, go, h, heading, refill, table, toast } from "../lib/dom.js"
 import { count, duration, relative } from "../lib/format.js"
 import {
-  change, getSubscription, isGroup, kindOf, listSubscriptions, patternsOf, pauseButton, problemsOf, subscriptionLink,
-  subscriptionState, timersOf,
+  change, getSubscription, isGroup, kindOf, listSubscriptions, needsAttention, patternsOf, pauseButton, problemsOf,
+  subscriptionLink, subscriptionState, timersOf,
 } from "../lib/subscription.js"
 
 // Workers that fetch never claim the wake of a pull-wake subscription.
@@ -25,8 +25,6 @@ const remove = (s) => confirmByName("Delete", s.id,
   "The subscription is deleted with its positions, its backlog and its timers. A worker that starts later handles all messages again.",
   () => deleteUnlessInUse(s))
 
-const needsAttention = (s) => !s.paused_at && problemsOf(s).some((p) => p.kind !== "lost")
-
 // The line is always there, so that the buttons below it do not move.
 function overview(page) {
   const troubled = page.filter(needsAttention)
@@ -41,9 +39,8 @@ function workers(s) {
   return s.holder ? h("p", h("small", `claimed by ${s.holder}`)) : present > 0 && h("p", h("small", count(present, "worker")))
 }
 
-const problems = (s) => problemsOf(s).map((p) => p.kind === "delivery"
-  ? [h("p", s.last_error), h("small", count(s.retries, "attempt"), s.next_attempt_at && [", next ", relative(s.next_attempt_at)])]
-  : h("p", p.text))
+const problems = (s) => problemsOf(s).map((p) =>
+  [h("p", p.text), p.kind === "failed" && s.next_attempt_at && h("small", "next attempt ", relative(s.next_attempt_at))])
 
 export default async function subscriptions({ place, poll }) {
   const list = h("div.card.current")
