@@ -12,8 +12,8 @@ type Action uint8
 const (
 	Read Action = iota + 1
 	Append
-	// Close has no scope of its own. The scope append includes it, but the permission write of a
-	// token for one stream does not.
+	// Close has no scope of its own. The scope append includes it, but neither the scope append-only nor the
+	// permission write of a token for one stream does.
 	Close
 	Create
 	Delete
@@ -37,6 +37,14 @@ func (a Action) String() string {
 	return fmt.Sprintf("action %d", uint8(a))
 }
 
+// Scope returns the name of the scope that permits the action.
+func (a Action) Scope() string {
+	if a == Close {
+		return Append.String()
+	}
+	return a.String()
+}
+
 // actionSet is a bit set of actions.
 type actionSet uint8
 
@@ -52,12 +60,13 @@ func (s actionSet) has(a Action) bool { return s&(1<<a) != 0 }
 var allActions = setOf(Read, Append, Close, Create, Delete, Admin, Subscribe)
 
 // ScopeNames lists the scopes of API keys and JWTs, for messages.
-const ScopeNames = "read, append, create, delete, subscribe, admin"
+const ScopeNames = "read, append, append-only, create, delete, subscribe, admin"
 
-// scopeActions has the actions of each scope.
+// scopeActions has the actions of each scope. A new scope needs an unusual name. Existing JWTs can carry a common one,
+// such as write, for another application, and must not gain rights from it.
 var scopeActions = map[string]actionSet{
-	"read": setOf(Read), "append": setOf(Append, Close), "create": setOf(Create), "delete": setOf(Delete),
-	"subscribe": setOf(Subscribe), "admin": allActions,
+	"read": setOf(Read), "append": setOf(Append, Close), "append-only": setOf(Append), "create": setOf(Create),
+	"delete": setOf(Delete), "subscribe": setOf(Subscribe), "admin": allActions,
 }
 
 // parseScopes parses the scopes of an API key.

@@ -3,7 +3,6 @@ package auth
 import (
 	"bytes"
 	"cmp"
-	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -12,8 +11,6 @@ import (
 	"maps"
 	"reflect"
 	"regexp"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -71,14 +68,6 @@ type removal struct {
 // keyFile is the content of the file.
 type keyFile struct {
 	Key []keyEntry `toml:"key"`
-}
-
-type keyEntry struct {
-	Name    string    `toml:"name"`
-	SHA256  string    `toml:"sha256"`
-	Scopes  []string  `toml:"scopes"`
-	Streams []string  `toml:"streams"`
-	Expires time.Time `toml:"expires"`
 }
 
 // OpenAPIKeys loads the file. It returns an error if an entry is invalid.
@@ -186,7 +175,7 @@ func (k *APIKeys) removedKey(token string) *FormerKeyError {
 }
 
 func (k *APIKeys) warnAboutPatterns(e keyEntry) {
-	for _, pattern := range e.Streams {
+	for _, pattern := range e.patterns() {
 		if warning := PatternWarning(pattern); warning != "" {
 			k.cfg.Log.Warn("API key has a doubtful pattern", "file", k.cfg.Path, "key", e.Name, "problem", warning)
 		}
@@ -200,49 +189,9 @@ func (k *APIKeys) decode(content []byte) (file keyFile, err error) {
 	}
 	if unknown, ok := errors.AsType[*toml.StrictMissingError](err); ok { // first, because it wraps DecodeErrors
 		row, _ := unknown.Errors[0].Position()
-		return file, fmt.Errorf("%s:%d: field %v is unknown; use name, sha256, scopes, streams, expires",
-			k.cfg.Path, row, unknown.Errors[0].Key())
+		return file, fmt.Errorf("%s:%d: field %v is unknown; %s", k.cfg.Path, row, unknown.Errors[0].Key(), keyFields)
 	}
 	return file, textfile.ExplainTOML(err, k.cfg.Path, content)
-}
-
-func (e keyEntry) parse() (hash keyHash, key *apiKey, err error) {
-	if e.Name == "" {
-		return hash, nil, errors.New("it has no name")
-	}
-	decoded, err := hex.DecodeString(e.SHA256)
-	if err != nil || len(decoded) != len(hash) {
-		err = errors.New("sha256 is not 64 hexadecimal digits; set it to the SHA-256 of the key")
-		return hash, nil, textfile.Explain(err, []byte(e.SHA256))
-	}
-	hash = keyHash(decoded)
-	granted, err := parsePermission(e.Scopes, e.Streams)
-	if err != nil {
-		return hash, nil, err
-	}
-	principal := &Principal{Name: e.Name, ClientID: "key " + e.Name, permissions: []permission{granted}, expires: e.Expires}
-	principal.backend = &backendRights{streams: principal.Patterns(Delete)}
-	return hash, &apiKey{principal: principal, entry: e}, nil
-}
-
-// CheckPermissions returns an error unless a key or a token can have these scopes and patterns.
-func CheckPermissions(scopes, streams []string) error {
-	_, err := parsePermission(scopes, streams)
-	return err
-}
-
-func parsePermission(scopes, streams []string) (p permission, err error) {
-	if p.actions, err = parseScopes(scopes); err != nil {
-		return p, err
-	}
-	if len(streams) == 0 {
-		return p, errors.New(`streams has no pattern; use ["**"] for all streams`)
-	}
-	if p.streams, err = parsePatterns(streams); err == nil && p.pretendsToLimitAdmin() {
-		err = errors.New(`no pattern can limit the scope admin, which includes a backup of all streams; ` +
-			`list the other scopes instead, or use the pattern "**"`)
-	}
-	return p, err
 }
 
 // verify looks up the hash of the token. The duration of the lookup reveals nothing about valid
@@ -262,33 +211,4 @@ func (k *APIKeys) verify(token string) (*Principal, error) {
 		return nil, &FormerKeyError{key.principal.Name, errExpired}
 	}
 	return key.principal, nil
-}
-
-// NewAPIKey generates an API key. It returns the key and its entry for the key file.
-func NewAPIKey(name string, scopes, streams []string) (key, entry string, err error) {
-	return NewExpiringAPIKey(name, scopes, streams, time.Time{})
-}
-
-// NewExpiringAPIKey is like NewAPIKey for a key that is valid until a time. The zero time means for ever.
-func NewExpiringAPIKey(name string, scopes, streams []string, expires time.Time) (key, entry string, err error) {
-	key = apiKeyPrefix + rand.Text() + rand.Text()
-	sum := sha256.Sum256([]byte(key))
-	e := keyEntry{Name: name, SHA256: hex.EncodeToString(sum[:]), Scopes: scopes, Streams: streams}
-	if _, _, err := e.parse(); err != nil {
-		return "", "", err
-	}
-	entry = fmt.Sprintf("[[key]]\nname = %q\nsha256 = %q\nscopes = %s\nstreams = %s\n",
-		name, e.SHA256, tomlArray(scopes), tomlArray(streams))
-	if !expires.IsZero() {
-		entry += "expires = " + expires.UTC().Format(time.RFC3339) + "\n"
-	}
-	return key, entry + "\n", nil
-}
-
-func tomlArray(texts []string) string {
-	quoted := make([]string, len(texts))
-	for i, text := range texts {
-		quoted[i] = strconv.Quote(text)
-	}
-	return "[" + strings.Join(quoted, ", ") + "]"
 }

@@ -38,7 +38,7 @@ func (a *Authenticator) computeDigests() map[string]string {
 		kinds["API keys"] = nil // An empty file has a checksum, too.
 		for hash, key := range *a.APIKeys.keys.Load() {
 			p := key.principal
-			kinds["API keys"] = append(kinds["API keys"], fmt.Sprint(hash, p.Name, p.Grants(), p.expires.UTC()))
+			kinds["API keys"] = append(kinds["API keys"], fmt.Sprint(hash, p.Name, p.Grants(), p.expires.UTC())+p.rates.digest())
 		}
 	}
 	if a.SignedURLs != nil {
@@ -53,7 +53,7 @@ func (a *Authenticator) computeDigests() map[string]string {
 		}
 		for _, g := range a.JWTs.cfg.Grants {
 			kinds["grants of JWTs"] = append(kinds["grants of JWTs"],
-				fmt.Sprintf("%q %q", slices.Sorted(slices.Values(g.Streams)), slices.Sorted(slices.Values(g.Scopes))))
+				fmt.Sprintf("%q %q", slices.Sorted(slices.Values(g.Streams)), slices.Sorted(slices.Values(g.Scopes)))+g.Rates.digest())
 		}
 	}
 	byKind := map[string]string{}

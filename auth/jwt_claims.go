@@ -104,7 +104,7 @@ func (c jwtClaims) principal(grants []grant, backendSubjects []string) (p *Princ
 	case c.has("streams"):
 		p.permissions, err = c.onPatterns()
 	case len(grants) > 0:
-		p.permissions, err = c.granted(grants)
+		p.permissions, p.rates, err = c.granted(grants)
 	case c.has("server") && server != "false":
 		err = wrongType("server", "true or false, without quotes")
 	default:

@@ -24,12 +24,15 @@ type JWTGrant struct {
 	// Streams are patterns. A segment {name} stands for the ClaimSegment of this claim.
 	Streams []string
 	Scopes  []string // all except admin
+	// Rates apply to all requests of a token to which the grant gives a permission.
+	Rates Rates
 }
 
 // grant is a parsed JWTGrant.
 type grant struct {
 	actions actionSet
 	streams []template
+	rates   Rates
 }
 
 // template is a pattern with claims. The segment of claims[i] follows texts[i].
@@ -57,7 +60,7 @@ func (g JWTGrant) Validate() error {
 }
 
 func (g JWTGrant) parse() (parsed grant, err error) {
-	const scopes = "read, append, create, delete or subscribe"
+	const scopes = "read, append, append-only, create, delete or subscribe"
 	for _, scope := range g.Scopes {
 		switch actions, known := scopeActions[scope]; {
 		case !known:
@@ -68,7 +71,10 @@ func (g JWTGrant) parse() (parsed grant, err error) {
 			parsed.actions |= actions
 		}
 	}
+	parsed.rates = g.Rates
 	switch {
+	case g.Rates.RequestsPerSecond < 0 || g.Rates.BytesPerSecond < 0:
+		return grant{}, errors.New("a rate is negative; omit it for the node's default")
 	case len(g.Scopes) == 0:
 		return grant{}, errors.New("scopes is missing or empty; use " + scopes)
 	case len(g.Streams) == 0:
@@ -143,9 +149,9 @@ func (t template) pattern(c jwtClaims) (stream.Pattern, error) {
 	return p, nil
 }
 
-// granted returns the permissions that the grants give to a token. A pattern with an unusable claim is
+// granted returns the permissions and rates that the grants give to a token. A pattern with an unusable claim is
 // omitted. If no pattern remains, the error is that of the first one.
-func (c jwtClaims) granted(grants []grant) (permissions []permission, err error) {
+func (c jwtClaims) granted(grants []grant) (permissions []permission, rates Rates, err error) {
 	for _, g := range grants {
 		p := permission{actions: g.actions}
 		for _, t := range g.streams {
@@ -160,12 +166,13 @@ func (c jwtClaims) granted(grants []grant) (permissions []permission, err error)
 		}
 		if len(p.streams) > 0 {
 			permissions = append(permissions, p)
+			rates = rates.highest(g.rates)
 		}
 	}
 	if len(permissions) == 0 {
-		return nil, fmt.Errorf("%w, so auth.jwt.grants gives it no permission", err)
+		return nil, rates, fmt.Errorf("%w, so auth.jwt.grants gives it no permission", err)
 	}
-	return permissions, nil
+	return permissions, rates, nil
 }
 
 // scalar returns a claim that is a string, or the text of one that is a number. A float64 would merge large

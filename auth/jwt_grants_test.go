@@ -101,12 +101,12 @@ func TestInvalidGrantsAreRejected(t *testing.T) {
 		"u/{{sub}}": "brace", "u/{sub": "brace", "u/{}": "empty", "u/{ sub }": "spaces", "**/{sub}/**": "other users",
 		"u/{sub}/a*": "combines", "": "empty",
 	} {
-		if err := (JWTGrant{[]string{pattern}, []string{"read"}}).Validate(); !strings.Contains(fmt.Sprint(err), want) {
+		if err := (JWTGrant{Streams: []string{pattern}, Scopes: []string{"read"}}).Validate(); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: got %v, want %s", pattern, err, want)
 		}
 	}
 	for _, scopes := range [][]string{nil, {"admin"}, {"read", "write"}} {
-		if (JWTGrant{ownStreams.Streams, scopes}).Validate() == nil {
+		if (JWTGrant{Streams: ownStreams.Streams, Scopes: scopes}).Validate() == nil {
 			t.Errorf("the scopes %v are accepted", scopes)
 		}
 	}

@@ -15,6 +15,7 @@ type Principal struct {
 	// "" if the credential does not distinguish clients.
 	ClientID    string
 	permissions []permission
+	rates       Rates
 	// requestOnly is set if an authorisation service has only permitted the current request.
 	requestOnly bool
 	isUser      bool
@@ -97,6 +98,9 @@ func (p *Principal) IsUser() bool { return p.isUser }
 // IsBackend reports whether the refusal of a client stops an application, and not one person. Some clients are neither a backend
 // nor a user, such as the holder of a token for one stream. Like Principal.IsUser, it is a guess that grants nothing.
 func IsBackend(p *Principal) bool { return p != nil && (p.isProgram || p.ClientID != "" && !p.isUser) }
+
+// Rates returns the rate limits of the API key or the grants of the client.
+func (p *Principal) Rates() Rates { return p.rates }
 
 // TokenHash tells apart the signed URLs and the JWTs that have no ClientID. It is 0 for other credentials.
 func (p *Principal) TokenHash() uint64 { return p.tokenHash }

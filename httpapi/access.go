@@ -50,11 +50,23 @@ func needsAnyRead(*request.Context) ([]request.Permission, error) {
 }
 
 // needsCreate also requires the permission to read the source of a fork, because the fork contains
-// its data. Labels need the permission to append.
+// its data. Labels need the permission to append. A client that may append to the stream but not close it
+// cannot create it closed either.
 func (s *Server) needsCreate(c *request.Context) ([]request.Permission, error) {
 	actions := []auth.Action{auth.Create}
 	if c.Request().Header[header.Labels] != nil {
 		actions = append(actions, auth.Append)
+	}
+	name, err := c.StreamName()
+	if err != nil {
+		return nil, err
+	}
+	closes, err := parseClosed(c.Fields())
+	if err != nil {
+		return nil, err
+	}
+	if closes && c.Principal.Can(auth.Append, name) { // The scope create alone permits a closed stream.
+		actions = append(actions, auth.Close)
 	}
 	list, err := c.OnStream(actions...)
 	if err != nil {

@@ -27,7 +27,7 @@ type Config struct {
 
 // Limits is safe for concurrent use.
 type Limits struct {
-	rates                         *rates // nil if clients have no rates
+	rates                         *rates
 	places                        *places
 	requestMemory, responseMemory *memoryPool
 	work                          [resourceCount]*pool
@@ -97,8 +97,8 @@ func (l *Limits) Admit(ctx context.Context, p *Permit, who Client, cost Cost, ke
 	p.limits, p.client, p.key, p.keeper = l, who, who.key(), keeper
 	p.RequestMemory.pool, p.RequestMemory.client = l.requestMemory, p.key
 	p.ResponseMemory.pool, p.ResponseMemory.client = l.responseMemory, p.key
-	if l.rates != nil {
-		p.rates = l.rates.of(who)
+	p.rates = l.rates.of(who)
+	if p.rates != nil {
 		if err := l.rates.admit(p.rates, cost); err != nil {
 			return err
 		}

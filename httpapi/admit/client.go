@@ -21,6 +21,8 @@ type Client struct {
 	// token tells apart the signed URLs and the tokens without a subject at one address, which can be that of a proxy.
 	// Rates ignore it, because a client can get any number of such tokens.
 	token uint64
+	// rates are those of the credential. Only the rate limits depend on them.
+	rates auth.Rates
 }
 
 // clientKey is a hash of a Client. Two clients with the same key would only share their limits.
@@ -28,15 +30,18 @@ type clientKey uint64
 
 var clientSeed = maphash.MakeSeed()
 
-func (c Client) key() clientKey { return clientKey(maphash.Comparable(clientSeed, c)) }
+func (c Client) key() clientKey {
+	c.rates = auth.Rates{}
+	return clientKey(maphash.Comparable(clientSeed, c))
+}
 
 // ClientOf returns the client of a request from remoteAddr. principal may be nil.
 func ClientOf(principal *auth.Principal, remoteAddr string) (c Client) {
 	if principal != nil && principal.ClientID != "" {
-		return Client{Credential: principal.ClientID, IsUser: principal.IsUser()}
+		return Client{Credential: principal.ClientID, IsUser: principal.IsUser(), rates: principal.Rates()}
 	}
 	if principal != nil {
-		c.token = principal.TokenHash()
+		c.token, c.rates = principal.TokenHash(), principal.Rates()
 	}
 	if at, err := netip.ParseAddrPort(remoteAddr); err == nil {
 		c.Addr = ClientAddr(at.Addr())

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"mainstem/cluster/vitals"
+	"mainstem/httpapi/problem"
 )
 
 // Watch shows the use of the limits of the whole node in m.
@@ -48,9 +49,9 @@ func (p *Permit) Describe() Description {
 		{"request_bytes", l.requestMemory.aloneMax(), "limits.max_in_flight_bytes"},
 		{"response_bytes", l.responseMemory.aloneMax(), "limits.max_outgoing_bytes"},
 	}
-	if r := l.rates; r != nil {
-		limits = append(limits, Limit{"requests_per_second", int64(r.requests), "limits.max_client_requests"},
-			Limit{"bytes_per_second", int64(r.bytes), "limits.max_client_bytes"})
+	if r := p.rates; r != nil {
+		limits = append(limits, Limit{"requests_per_second", r.requests.perSecond, r.requests.setting(problem.RequestRate)},
+			Limit{"bytes_per_second", r.bytes.perSecond, r.bytes.setting(problem.ByteRate)})
 	}
 	d := Description{Client: p.client.String()}
 	if p.client.token != 0 {

@@ -15,7 +15,7 @@
 //	work.go      the pools for the processors, the log and the tier
 //	places.go    the third sentence, for connections and live readers
 //	heap.go      orders the clients of a pool and of the places
-//	rate.go      requests and bytes per second, if the operator limits them
+//	rate.go      requests and bytes per second, if a setting, a key or a grant limits them
 //	client.go    what counts as one client
 //	describe.go  the limits for operators and for the clients themselves
 //

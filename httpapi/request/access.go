@@ -52,14 +52,14 @@ func (r Permission) isMet(p *auth.Principal) bool {
 
 // refusal says which part of a credential must change.
 func (r Permission) refusal(p *auth.Principal) error {
-	scope := r.Action.String()
+	scope := r.Action.Scope()
 	kind, why := problem.LacksPattern, "the credential has the scope "+scope+", but "
 	switch {
 	case auth.IsOnlyForBackends(p, r.Action, r.Stream):
 		kind, why = problem.OnlyForBackends, "a segment of its name begins with "+auth.BackendPrefix+", so only backends can use it"
 	case p.RequestOnly():
 		kind, why = problem.NotGranted, "the authorisation service has not granted it"
-	case !slices.ContainsFunc(p.Grants(), func(g auth.Grant) bool { return slices.Contains(g.Actions, scope) }):
+	case !slices.ContainsFunc(p.Grants(), func(g auth.Grant) bool { return slices.Contains(g.Actions, r.Action.String()) }):
 		kind, why = problem.LacksScope, "the credential lacks the scope "+scope
 	case !p.CanSome(r.Action):
 		why += "no pattern of streams"

@@ -1,8 +1,10 @@
 package settings
 
-import "mainstem/internal/bytesize"
+import (
+	"strconv"
 
-import "strconv"
+	"mainstem/internal/bytesize"
+)
 
 // usualBodyBytes is the default of limits.max_body_bytes.
 const usualBodyBytes = 10 << 20

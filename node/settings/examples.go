@@ -78,6 +78,8 @@ max_streams = 10000
 [[auth.jwt.grants]]
 streams = ["users/{sub}/**"]
 scopes = ["read", "append"]
+requests_per_second = 20
+bytes_per_second = "1MiB"
 `
 )
 

@@ -14,7 +14,12 @@ func grants(field *[]auth.JWTGrant) value {
 				usage: "Patterns of the streams, such as `users/{sub}/**`. A segment in braces stands for the value of " +
 					"this claim. If the claim is missing or empty, the pattern grants nothing."},
 			{name: "scopes", value: list(&g.Scopes, "scope", asIs), required: true,
-				usage: "Permissions for these streams: read, append, create, delete, subscribe."},
+				usage: "Permissions for these streams: read, append, append-only, create, delete, subscribe."},
+			{name: "requests_per_second", value: count(&g.Rates.RequestsPerSecond, 1, auth.RequestsPerSecondMax),
+				usage: "Replaces limits.max_client_requests for each token that gets this grant. If several of its " +
+					"grants state a rate, the highest applies."},
+			{name: "bytes_per_second", value: size(&g.Rates.BytesPerSecond, 1, auth.BytesPerSecondMax),
+				usage: "Replaces limits.max_client_bytes in the same way."},
 		}
 	}, (*auth.JWTGrant).Validate)
 }

@@ -339,14 +339,15 @@ func loadLimitSettings(c *Config) []setting {
 				"waits. In a container with less than 512MiB, the default is a quarter of its " +
 				"memory, but at least 64MiB."},
 		{key: "limits.max_client_requests", flag: "max-client-requests", def: "0", example: "1000",
-			value: count(&c.HTTP.ClientRequestsPerSecond, 0, 10_000_000),
+			value: count(&c.HTTP.ClientRequestsPerSecond, 0, auth.RequestsPerSecondMax),
 			usage: "Maximum number of requests per second that one client can send to one node. Further requests get " +
 				"status 429. 0 means no limit. A client is an API key, the subject of a JWT, a user whom the " +
-				"authorisation service names, or an IP address (for IPv6, its first 64 bits)."},
+				"authorisation service names, or an IP address (for IPv6, its first 64 bits). An API key or a grant can " +
+				"have [its own rate](limits.md#rate-limits)."},
 		{key: "limits.max_client_bytes", flag: "max-client-bytes", def: "0", example: "10MiB",
-			value: size(&c.HTTP.ClientBytesPerSecond, 0, 1<<40),
+			value: size(&c.HTTP.ClientBytesPerSecond, 0, auth.BytesPerSecondMax),
 			usage: "Maximum number of bytes per second in the request and response bodies of one client, without SSE " +
-				"events. Further requests get status 429. 0 means no limit."},
+				"events. Further requests get status 429. 0 means no limit. An API key or a grant can have its own rate."},
 		{key: "limits.max_user_requests", flag: "max-user-requests", def: "0",
 			example: "100", exampleFile: jwksExample,
 			value: count(&c.HTTP.UserRequestsMax, 0, 100_000_000),

@@ -4,7 +4,7 @@ import { InvalidRequestError } from "./errors.ts"
 import { noop } from "./streams.ts"
 
 /** A permission that a token grants. */
-export type Scope = "read" | "append" | "create" | "delete" | "subscribe"
+export type Scope = "read" | "append" | "append-only" | "create" | "delete" | "subscribe"
 
 /** The options of `createToken`. */
 export interface TokenOptions {
@@ -23,7 +23,7 @@ export interface TokenOptions {
    */
   streams: string | string[]
   /**
-   * What the token permits: `read`, `append`, `create`, `delete` or `subscribe`.
+   * What the token permits: `read`, `append`, `append-only`, `create`, `delete` or `subscribe`.
    * A stop button that calls `reader.stop` needs `append`.
    *
    * @defaultValue `["read"]`.

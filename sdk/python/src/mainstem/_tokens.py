@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa,
 
 from .errors import InvalidRequestError
 
-Scope = Literal["read", "append", "create", "delete", "subscribe"]
+Scope = Literal["read", "append", "append-only", "create", "delete", "subscribe"]
 """A permission that a token grants for its streams."""
 _Key = ec.EllipticCurvePrivateKey | ed25519.Ed25519PrivateKey | rsa.RSAPrivateKey
 
