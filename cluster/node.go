@@ -236,8 +236,10 @@ func (n *Node) SubmitTimed(ctx context.Context, c stream.Command, stage consensu
 	return n.group.Submit(ctx, c, stage)
 }
 
-// Announce reports that this many calls of Submit follow at once, so that they can share a batch.
-func (n *Node) Announce(commands int) { n.group.Announce(commands) }
+// SubmitAll is Submit for commands that share a log entry, in their order. It passes the result of each one to done.
+func (n *Node) SubmitAll(ctx context.Context, commands []stream.Command, done func(i int, r stream.Result, err error)) {
+	n.group.SubmitAll(ctx, commands, done)
+}
 
 // ClusterID returns the ID of the cluster, or "" before this node is a member.
 func (n *Node) ClusterID() string { return n.identity.clusterID() }

@@ -25,7 +25,7 @@ const seqBytesMax = 1024
 // appendRequest is one append of an authenticated client, however it has arrived.
 type appendRequest struct {
 	cmd         stream.Append // without Body
-	data        []byte        // performAppend can change it, and one more byte within its capacity
+	data        []byte        // setAppendBody can change it, and one more byte within its capacity
 	by          replica.Writer
 	wantsTicket bool
 }
@@ -39,17 +39,22 @@ type appendResult struct {
 	duplicates string  // Stream-Duplicate; "" without IDs
 }
 
-// performAppend appends to a stream (§5.2, §5.2.1, §5.3), for a single request and for a part of a batched one.
-// docs/ARCHITECTURE.md describes the way of an append to the readers on all nodes.
-func (s *Server) performAppend(ctx context.Context, a *appendRequest) (r appendResult, err error) {
-	cmd := &a.cmd
-	if err := setAppendBody(ctx, a.by.Permit, cmd, a.data); err != nil {
-		s.replica.Withdraw(a.by)
-		return r, err
+// performAppend appends to a stream (§5.2, §5.2.1, §5.3). docs/ARCHITECTURE.md describes the way of an append to the readers
+// on all nodes.
+func (s *Server) performAppend(ctx context.Context, a *appendRequest) (appendResult, error) {
+	if err := setAppendBody(ctx, a.by.Permit, &a.cmd, a.data); err != nil {
+		return appendResult{}, err
 	}
-	if r.Outcome, err = s.replica.Write(ctx, a.by, cmd.Name, *cmd); err != nil {
-		return r, err
+	out, err := s.replica.Write(ctx, a.by, a.cmd.Name, a.cmd)
+	if err != nil {
+		return appendResult{}, err
 	}
+	return s.resultOf(ctx, a, out), nil
+}
+
+// resultOf returns the result for the outcome of an append.
+func (s *Server) resultOf(ctx context.Context, a *appendRequest, out stream.Outcome) appendResult {
+	cmd, r := &a.cmd, appendResult{Outcome: out}
 	r.status = http.StatusNoContent
 	if cmd.Producer != nil && !cmd.Body.Empty() {
 		if r.Producer != nil && (!r.Duplicate || r.Replayed) { // For a producer, 204 means a duplicate with the current tail (§5.2.1).
@@ -66,7 +71,7 @@ func (s *Server) performAppend(ctx context.Context, a *appendRequest) (r appendR
 		}
 	}
 	r.lease = s.effectiveLease(ctx, cmd.Name, cmd.Lease, r.Closed, r.Duplicate)
-	return r, nil
+	return r
 }
 
 // append responds to POST of a stream.

@@ -226,12 +226,38 @@ func TestOnlyAPartWithATicketRenewsALeaseAfterALimit(t *testing.T) {
 	})
 }
 
-func TestRejectedPartsAreWithdrawnFromTheBatch(t *testing.T) {
+func TestRejectedPartsAreNotProposed(t *testing.T) {
 	n, p := openParts(t, "a", "b")
 	got := share(t, serveSharing(n, httpapi.Config{}), []part{p[0], partWith(p[1], "ticket", ""), partWith(p[1], "body", "")})
 	wantResults(t, got, "200", "403 TICKET_INVALID", "400 EMPTY_BODY")
-	if n.announced != 1 {
-		t.Fatalf("got %d announced commands, want 1", n.announced)
+	if !slices.Equal(n.rounds, []int{1}) {
+		t.Fatalf("got rounds of %v commands, want one of 1", n.rounds)
+	}
+}
+
+func TestPartsAreProposedTogetherAndInOrder(t *testing.T) {
+	for name, c := range map[string]struct {
+		room   int64
+		rounds int
+	}{"far below the quota": {1 << 20, 1}, "at the quota": {5500, 2}} {
+		t.Run(name, func(t *testing.T) {
+			n, p := openParts(t, "f/a", "g/a")
+			used, err := n.FolderUsage("f")
+			if err != nil {
+				t.Fatal(err)
+			}
+			s := serveSharing(n, httpapi.Config{Quotas: []httpapi.FolderQuota{{Folders: "f/", BytesMax: int64(used.Bytes) + c.room}}})
+			// The small last part fits by the estimate, but must not overtake the large one, which fits only by the exact usage.
+			var parts []part
+			for i, size := range []int{2500, 2950, 1} {
+				parts = append(parts, partWith(partWith(p[0], "producer_seq", i+1), "body", strings.Repeat("x", size)),
+					partWith(p[1], "producer_seq", i+1))
+			}
+			wantResults(t, share(t, s, parts), slices.Repeat([]string{"200"}, 6)...)
+			if len(n.rounds) < c.rounds || c.rounds == 1 && len(n.rounds) > 1 {
+				t.Fatalf("got rounds of %v commands, want %d rounds", n.rounds, c.rounds)
+			}
+		})
 	}
 }
 

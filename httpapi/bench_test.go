@@ -26,6 +26,12 @@ func (immediateBackend) Submit(context.Context, stream.Command) (stream.Result, 
 func (i immediateBackend) SubmitTimed(ctx context.Context, c stream.Command, _ func(string, time.Duration)) (stream.Result, error) {
 	return i.Submit(ctx, c)
 }
+func (i immediateBackend) SubmitAll(ctx context.Context, commands []stream.Command, done func(int, stream.Result, error)) {
+	for number, c := range commands {
+		result, err := i.Submit(ctx, c)
+		done(number, result, err)
+	}
+}
 func (immediateBackend) WaitCurrent(context.Context) error { return nil }
 func (immediateBackend) WaitDecided(context.Context) error { return nil }
 func (immediateBackend) IsCurrent() bool                   { return true }
@@ -79,7 +85,6 @@ func (immediateBackend) Leader() (string, time.Time, bool) {
 func (immediateBackend) LatestClock() time.Time { return time.Now() }
 func (immediateBackend) LeaderProgress() uint64 { return 0 }
 
-func (immediateBackend) Announce(int)      {}
 func (immediateBackend) ClusterID() string { return "" }
 
 func (immediateBackend) Supports(byte) bool { return true }

@@ -77,7 +77,7 @@ type testNode struct {
 	beforeEachEnd func()
 	beforeRead    map[stream.Name]func()
 	submitted     []stream.Command
-	announced     int
+	rounds        []int // the number of commands in each call of SubmitAll
 	waitErr       error // returned by WaitCurrent when its context ends; nil for immediate success
 	submitErr     error
 	contact       *time.Time // last contact with a leader; nil for now
@@ -136,10 +136,14 @@ func (n *testNode) SubmitTimed(ctx context.Context, c stream.Command, _ func(str
 	return n.Submit(ctx, c)
 }
 
-func (n *testNode) Announce(commands int) {
+func (n *testNode) SubmitAll(ctx context.Context, commands []stream.Command, done func(int, stream.Result, error)) {
 	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.announced += commands
+	n.rounds = append(n.rounds, len(commands))
+	n.mu.Unlock()
+	for i, c := range commands {
+		result, err := n.Submit(ctx, c)
+		done(i, result, err)
+	}
 }
 
 func (n *testNode) ClusterID() string { return fmt.Sprintf("%p", n.log) }

@@ -20,8 +20,19 @@ func TestABatchedAppendToABlockedFolderIsNotProposed(t *testing.T) {
 	batch := `[{"stream":"u/a","ticket":"` + first.Header().Get("Stream-Ticket") +
 		`","content_type":"text/plain","body":"late","producer_id":"p","producer_epoch":0,"producer_seq":1}]`
 	wantStatusWith(t, do(s, "POST", "/v1/appends", batch, "Content-Type", "application/json"), 200, `"status":404`)
-	if len(n.submitted) > 0 || n.announced != 0 {
-		t.Fatalf("the request has submitted %v, and %d appends remain announced", n.submitted, n.announced)
+	if len(n.submitted) > 0 {
+		t.Fatalf("the request has submitted %v", n.submitted)
+	}
+}
+
+func TestLatePartsShareOneWaitForACurrentReplica(t *testing.T) {
+	n, p := openParts(t, "u/a", "u/b", "v/a", "u/c")
+	s := serveSharing(n, httpapi.Config{})
+	do(s, "DELETE", "/v1/streams?prefix=u/&block=60&erase=true", "").want(t, 200)
+	n.submitted, n.waits = nil, 0
+	wantResults(t, share(t, s, p), "404 STREAM_NOT_FOUND", "404 STREAM_NOT_FOUND", "200", "404 STREAM_NOT_FOUND")
+	if len(n.submitted) != 1 || n.waits != 1 {
+		t.Fatalf("got the commands %v and %d waits, want one of each", n.submitted, n.waits)
 	}
 }
 

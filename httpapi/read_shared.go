@@ -1,11 +1,14 @@
 package httpapi
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
+	"unicode/utf8"
 
 	"mainstem/httpapi/body"
 	"mainstem/httpapi/folders"
@@ -97,7 +100,7 @@ func readPartsOf(c *request.Context) ([]readPart, error) {
 	if len(text) > sharedBytesMax || body.HasMoreValues(text, readPartsMax*readPartValuesMax) {
 		return nil, problem.SharedTooLarge
 	}
-	parts, err := parseParts[readPart](text, readPartsMax)
+	parts, err := parseReadParts(text)
 	for _, p := range parts {
 		isStream := p.Stream != "" && p.Prefix == nil && p.Delimiter == "" && len(p.Label) == 0
 		isFolder := p.Prefix != nil && p.Stream == "" && p.Offset == ""
@@ -107,6 +110,25 @@ func readPartsOf(c *request.Context) ([]readPart, error) {
 	}
 	if err != nil {
 		return nil, problem.Invalid("the body", "is invalid: "+err.Error(), fmt.Sprintf("send a JSON array of 1 to %d reads", readPartsMax))
+	}
+	return parts, nil
+}
+
+// parseReadParts decodes one part at a time, because a whole array of tiny parts would need much more memory than its text.
+func parseReadParts(text []byte) (parts []readPart, err error) {
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.DisallowUnknownFields()
+	if first, _ := d.Token(); first != json.Delim('[') || !utf8.Valid(text) { // The decoder would replace invalid bytes.
+		return nil, errors.New("it is no array, or not UTF-8")
+	}
+	for d.More() && len(parts) < readPartsMax {
+		parts = append(parts, readPart{})
+		if err := d.Decode(&parts[len(parts)-1]); err != nil {
+			return nil, fmt.Errorf("part %d: %w", len(parts), err)
+		}
+	}
+	if len(parts) == 0 || string(bytes.TrimSpace(text[d.InputOffset():])) != "]" {
+		return nil, fmt.Errorf("it has %d parts, and must end after the last one", len(parts))
 	}
 	return parts, nil
 }

@@ -107,7 +107,6 @@ func (m *marker) write(size int) {
 		user.writeRow,
 	} {
 		var running sync.WaitGroup
-		m.node.Cluster.Announce(len(users))
 		for _, u := range users {
 			running.Go(func() { request(u) })
 		}

@@ -38,8 +38,6 @@ type batcher struct {
 	waiting          int           // callers that wait for room
 	dismissals       int           // calls of dismissWaiting
 	inFlight         int           // number of batches
-	announced        int           // commands that are about to arrive
-	awaitsAnnounced  bool          // the first batch waits for them
 	inFlightBytes    int
 	inFlightCommands int
 	starting         bool // the first batch is about to be sent, but still accepts envelopes
@@ -153,12 +151,16 @@ func newBatcher(limits batchLimits, sender batchSender, loops *tasks.Group) *bat
 //
 // If ctx cannot end and the batch is due, add sends the batch itself. This saves two goroutine switches.
 func (q *batcher) add(ctx context.Context, envelope []byte, commands int) (*batch, int, error) {
-	return q.addBefore(ctx, time.Time{}, envelope, commands)
+	return q.addBefore(ctx, time.Time{}, commands, envelope)
 }
 
 // addBefore is add with a deadline for the wait for room. Unlike that of a context, it needs no timer while there is room.
-// Zero means no deadline.
-func (q *batcher) addBefore(ctx context.Context, deadline time.Time, envelope []byte, commands int) (*batch, int, error) {
+// Zero means no deadline. All envelopes join the same batch, and the position is that of the first one.
+func (q *batcher) addBefore(ctx context.Context, deadline time.Time, commands int, envelopes ...[]byte) (*batch, int, error) {
+	bytes := 0
+	for _, envelope := range envelopes {
+		bytes += len(envelope)
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for dismissals := q.dismissals; ; {
@@ -168,19 +170,20 @@ func (q *batcher) addBefore(ctx context.Context, deadline time.Time, envelope []
 		if q.dismissals != dismissals {
 			return nil, 0, ErrBusy
 		}
-		if b := q.batchFor(len(envelope), commands); b != nil {
-			b.envelopes = append(b.envelopes, envelope)
-			b.bytes += len(envelope)
+		if b := q.batchFor(bytes, commands, len(envelopes)); b != nil {
+			position := len(b.envelopes)
+			b.envelopes = append(b.envelopes, envelopes...)
+			b.bytes += bytes
 			b.commands += commands
-			q.announced = max(0, q.announced-commands)
 			if q.traced {
 				b.addTrace(ctx)
 			}
 			if q.sender.expectsMore() {
-				q.delay.classify(b, envelope)
+				for _, envelope := range envelopes {
+					q.delay.classify(b, envelope)
+				}
 			}
 			q.delay.notify(q.fill)
-			position := len(b.envelopes) - 1
 			if ctx.Done() == nil && b == q.queue[0] && q.due() && q.loops.Enter() {
 				q.runHere()
 				q.loops.Leave()
@@ -195,21 +198,13 @@ func (q *batcher) addBefore(ctx context.Context, deadline time.Time, envelope []
 	}
 }
 
-// announce lets the next batch wait for further commands, or for fewer if the number is negative.
-func (q *batcher) announce(commands int) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.announced = max(0, q.announced+commands)
-	q.delay.notify(q.fill)
-}
-
-// batchFor returns the batch that accepts an envelope, or nil if the queue is full. An envelope
-// above the limits gets a batch of its own. The caller holds mu.
-func (q *batcher) batchFor(bytes, commands int) *batch {
+// batchFor returns the batch that accepts some envelopes, or nil if the queue is full. Envelopes
+// above the limits get a batch of their own. The caller holds mu.
+func (q *batcher) batchFor(bytes, commands, envelopes int) *batch {
 	if n := len(q.queue); n > 0 {
 		last := q.queue[n-1]
 		if last.bytes+bytes <= q.limits.bytes && last.commands+commands <= q.limits.commands &&
-			len(last.envelopes) < q.limits.envelopes {
+			len(last.envelopes)+envelopes <= q.limits.envelopes {
 			return last
 		}
 		if n == queueMax {
@@ -304,11 +299,6 @@ func (q *batcher) due() bool {
 // run sends the first batch.
 func (q *batcher) run() {
 	q.mu.Lock()
-	if q.announced > 0 {
-		q.awaitsAnnounced = true
-		q.delay.waitFor(&q.mu, q.fill, q.queue[0].commands+q.announced, delayMax)
-		q.announced, q.awaitsAnnounced = 0, false // The missing ones may wait for something else.
-	}
 	if q.sender.expectsMore() {
 		if q.wasContended {
 			q.mu.Unlock()
@@ -352,8 +342,7 @@ func (q *batcher) finished(b *batch) {
 // caller holds mu.
 func (q *batcher) fill() (commands int, complete bool) {
 	b := q.queue[0]
-	return b.commands, len(q.queue) > 1 || b.bytes >= q.limits.bytes || q.closed || b.inGap && !b.isPaced() ||
-		q.awaitsAnnounced && q.announced == 0
+	return b.commands, len(q.queue) > 1 || b.bytes >= q.limits.bytes || q.closed || b.inGap && !b.isPaced()
 }
 
 // take removes the first batch from the queue. The caller holds mu.

@@ -276,45 +276,22 @@ func TestOnlyACallerThatCannotBeCancelledSendsItsBatch(t *testing.T) {
 	})
 }
 
-func TestAnnouncedCommandsShareABatch(t *testing.T) {
-	for name, c := range map[string]struct{ announced, batches int }{
-		"not announced": {0, 2}, "all arrive": {3, 1}, "one is missing": {4, 1},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			s := &slowSender{took: time.Millisecond, max: 1}
-			b := newBatching(1<<20, s)
-			b.announce(c.announced)
-			var callers sync.WaitGroup
-			for range 3 {
-				callers.Go(func() {
-					if err := b.do(t, "a"); err != nil {
-						t.Error(err)
-					}
-				})
-				time.Sleep(delayMax / 10)
+func TestEnvelopesThatArriveTogetherShareABatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &slowSender{took: time.Millisecond, max: 1}
+		b := newBatching(2, s) // The limit does not separate them.
+		in, first, err := b.addBefore(t.Context(), time.Time{}, 3, []byte("a"), []byte("b"), []byte("c"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, want := range []stream.ContentType{"a", "b", "c"} {
+			if results, err := in.wait(first + i); err != nil || results[0].Outcome.ContentType != want {
+				t.Fatalf("got %v and %v, want the result of %s", results, err, want)
 			}
-			callers.Wait()
-			b.loops.Wait()
-			if len(s.batches) != c.batches || b.announced != 0 {
-				t.Errorf("%s: got %v and %d announced, want %d batches and 0", name, s.batches, b.announced, c.batches)
-			}
-		})
-	}
-}
-
-func TestABatchDoesNotWaitForWithdrawnCommands(t *testing.T) {
-	for _, withdrawnAfter := range []time.Duration{0, delayMax / 10} {
-		synctest.Test(t, func(t *testing.T) {
-			b, begin := newBatching(1<<20, &slowSender{max: 1}), time.Now()
-			b.announce(5)
-			time.AfterFunc(withdrawnAfter, func() { b.announce(-4) })
-			if err := b.do(t, "a"); err != nil {
-				t.Fatal(err)
-			}
-			b.loops.Wait()
-			if took := time.Since(begin); took != withdrawnAfter {
-				t.Errorf("the batch has waited for %v, want %v", took, withdrawnAfter)
-			}
-		})
-	}
+		}
+		b.loops.Wait()
+		if len(s.batches) != 1 {
+			t.Fatalf("got the batches %v, want one", s.batches)
+		}
+	})
 }

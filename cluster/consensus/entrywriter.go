@@ -77,7 +77,7 @@ func (w *entryWriter) write(envelope []byte, deadline time.Time, release func())
 	if err := w.membership.CheckCommands(envelope); err != nil {
 		return nil, peer.NoEffect(err)
 	}
-	b, i, err := w.batches.addBefore(context.Background(), deadline, envelope, stream.CommandCount(envelope))
+	b, i, err := w.batches.addBefore(context.Background(), deadline, stream.CommandCount(envelope), envelope)
 	if err != nil {
 		return nil, peer.NoEffect(err)
 	}

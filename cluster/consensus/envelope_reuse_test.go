@@ -36,7 +36,8 @@ func TestALaterCommandDoesNotChangeAnEarlierOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &keepingLog{}
 		limits := batchLimits{bytes: entryBytesMax, commands: 1, envelopes: 1}
-		p := &proposer{membership: log, machine: log, batches: newBatcher(limits, log, new(tasks.Group))}
+		p := &proposer{membership: log, machine: log, batches: newBatcher(limits, log, new(tasks.Group)),
+			unpacked: newUnpackedBudget(1 << 30)}
 		ended, end := context.WithCancel(t.Context())
 		end()
 		var want [][]byte
@@ -44,7 +45,7 @@ func TestALaterCommandDoesNotChangeAnEarlierOne(t *testing.T) {
 			for _, ctx := range []context.Context{ended, t.Context(), t.Context()} { // The first caller leaves its command in a batch.
 				c := stream.Append{Name: "s", Body: stream.Payload{Data: fmt.Appendf(nil, "%0*d", size, len(want))}}
 				want = append(want, stream.AppendToEnvelope(stream.NewEnvelope(nil), c))
-				if _, err := p.submitPlain(ctx, c, nil); errors.Is(err, peer.ErrOutcomeUnknown) != (ctx == ended) {
+				if _, err := p.submit(ctx, c, nil); errors.Is(err, peer.ErrOutcomeUnknown) != (ctx == ended) {
 					t.Fatalf("command %d: got the error %v", len(want), err)
 				}
 			}

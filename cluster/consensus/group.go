@@ -185,8 +185,11 @@ func (g *Group) Submit(ctx context.Context, c stream.Command, stage StageFunc) (
 	return g.proposer.submit(ctx, c, stage)
 }
 
-// Announce lets the next batch wait up to delayMax for n further calls of Submit. A negative n withdraws calls.
-func (g *Group) Announce(n int) { g.proposer.batches.announce(n) }
+// SubmitAll is Submit for commands that share a batch, in their order. It passes the result of each one to done, on the
+// goroutine of the caller. A command that is refused does not affect the others.
+func (g *Group) SubmitAll(ctx context.Context, commands []stream.Command, done func(i int, r stream.Result, err error)) {
+	g.proposer.submitAll(ctx, commands, done)
+}
 
 // WaitCurrent returns nil when the local machine has applied everything that was committed before
 // the call. It waits for a leader until ctx ends, but not longer than SubmitTimeout.

@@ -1,7 +1,6 @@
 package consensus
 
 import (
-	"context"
 	"math"
 	"slices"
 	"sync"
@@ -26,17 +25,6 @@ const unpackedBurstSeconds = 64
 // newUnpackedBudget returns the limiter for the medium bodies that go into tables.
 func newUnpackedBudget(bytesPerSecond int64) *rate.Limiter {
 	return rate.NewLimiter(rate.Limit(bytesPerSecond), int(min(bytesPerSecond*unpackedBurstSeconds, math.MaxInt)))
-}
-
-// submit writes a command to the log and returns its result. It packs a body on the
-// goroutine of the request, so that all cores share this work.
-func (p *proposer) submit(ctx context.Context, c stream.Command, stage StageFunc) (stream.Result, error) {
-	if size, level := stream.PackableSize(c, stream.MediumBytesMin); size > 0 && p.shouldPack(c, size) {
-		if envelope := p.pack(c, size, level); envelope != nil {
-			return p.submitChecked(ctx, envelope, stage)
-		}
-	}
-	return p.submitPlain(ctx, c, stage)
 }
 
 // shouldPack is true for a large body, and for a medium one beyond the budget. In tables, medium bodies take less space and

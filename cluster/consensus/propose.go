@@ -48,53 +48,99 @@ type proposer struct {
 	unpacked *rate.Limiter // see shouldPack
 }
 
-// submitPlain is submit for a command as it is. An invalid command is rejected before it is added to a
-// batch, because the leader refuses a forwarded batch as a whole.
-func (p *proposer) submitPlain(ctx context.Context, c stream.Command, stage StageFunc) (_ stream.Result, err error) {
+// submission is an encoded command.
+type submission struct {
+	envelope []byte
+	small    *[copiedBytesMax]byte // the memory of envelope, if it is from smallEnvelopes
+}
+
+// submit adds a command to a batch, which send proposes, and waits for the result.
+func (p *proposer) submit(ctx context.Context, c stream.Command, stage StageFunc) (stream.Result, error) {
+	s, rejection, err := p.encode(c)
+	if rejection != nil || err != nil {
+		return stream.Result{Rejection: rejection}, err
+	}
+	start := time.Now()
+	b, i, err := p.batches.add(ctx, s.envelope, 1)
+	if err != nil {
+		return stream.Result{}, err
+	}
+	if stage != nil && b.endsBefore(ctx) {
+		b.timing.report(start, stage)
+	}
+	return s.result(ctx, b, i)
+}
+
+// submitAll is submit for commands that join the same batch. Two batches in flight could overtake each other.
+func (p *proposer) submitAll(ctx context.Context, commands []stream.Command, done func(int, stream.Result, error)) {
+	submissions, envelopes := make([]submission, len(commands)), make([][]byte, 0, len(commands))
+	for i, c := range commands {
+		s, rejection, err := p.encode(c)
+		if rejection != nil || err != nil {
+			done(i, stream.Result{Rejection: rejection}, err)
+			continue
+		}
+		submissions[i], envelopes = s, append(envelopes, s.envelope)
+	}
+	if len(envelopes) == 0 {
+		return
+	}
+	b, position, err := p.batches.addBefore(ctx, time.Time{}, len(envelopes), envelopes...)
+	for i, s := range submissions {
+		switch {
+		case s.envelope == nil:
+		case err != nil:
+			done(i, stream.Result{}, err)
+		default:
+			result, err := s.result(ctx, b, position)
+			done(i, result, err)
+			position++
+		}
+	}
+}
+
+// encode checks a command before it is added to a batch, because the leader refuses a forwarded batch as a whole. It packs a
+// body on the goroutine of the request, so that all cores share this work.
+func (p *proposer) encode(c stream.Command) (s submission, _ *stream.Rejection, _ error) {
+	if size, level := stream.PackableSize(c, stream.MediumBytesMin); size > 0 && p.shouldPack(c, size) {
+		if s.envelope = p.pack(c, size, level); s.envelope != nil {
+			return s, nil, nil
+		}
+	}
 	capacity := envelopeCapacity
 	if a, ok := c.(stream.Append); ok {
 		capacity += len(a.Body.Data)
 	}
-	var buffer []byte
 	if capacity <= copiedBytesMax {
-		small := smallEnvelopes.Get().(*[copiedBytesMax]byte)
-		buffer = small[:0]
-		defer func() {
-			if err == nil { // After an error, a batch can still have the envelope.
-				smallEnvelopes.Put(small)
-			}
-		}()
+		s.small = smallEnvelopes.Get().(*[copiedBytesMax]byte)
+		s.envelope = s.small[:0]
 	} else {
-		buffer = make([]byte, 0, capacity)
+		s.envelope = make([]byte, 0, capacity)
 	}
-	envelope := stream.AppendToEnvelope(stream.NewEnvelope(buffer), c)
-	if len(envelope) > entryBytesMax {
-		return stream.Result{}, ErrTooLarge
+	s.envelope = stream.AppendToEnvelope(stream.NewEnvelope(s.envelope), c)
+	if len(s.envelope) > entryBytesMax {
+		return s, nil, ErrTooLarge
 	}
-	if err := p.membership.CheckCommands(envelope); err != nil {
-		return stream.Result{}, err
+	if err := p.membership.CheckCommands(s.envelope); err != nil {
+		return s, nil, err
 	}
-	if err := p.machine.CheckEnvelope(envelope); err != nil {
-		return stream.Result{Rejection: &stream.Rejection{Code: stream.Malformed,
-			Detail: "the request is invalid: " + err.Error()}}, nil
+	if err := p.machine.CheckEnvelope(s.envelope); err != nil {
+		return s, &stream.Rejection{Code: stream.Malformed, Detail: "the request is invalid: " + err.Error()}, nil
 	}
-	return p.submitChecked(ctx, envelope, stage)
+	return s, nil, nil
 }
 
-// submitChecked adds the command in an envelope to a batch, which send proposes, and waits for the result.
-func (p *proposer) submitChecked(ctx context.Context, envelope []byte, stage StageFunc) (stream.Result, error) {
-	start := time.Now()
-	b, i, err := p.batches.add(ctx, envelope, 1)
-	if err != nil {
-		return stream.Result{}, err
-	}
+// result waits for the result of the command, which has a position in a batch.
+func (s submission) result(ctx context.Context, b *batch, position int) (stream.Result, error) {
 	if !b.endsBefore(ctx) { // the command remains in its batch, which may have been sent
 		return stream.Result{}, fmt.Errorf("%w (%w)", peer.ErrOutcomeUnknown, context.Cause(ctx))
 	}
-	b.timing.report(start, stage)
-	results, err := b.wait(i)
+	results, err := b.wait(position)
 	if err != nil {
 		return stream.Result{}, err
+	}
+	if s.small != nil { // After an error, a batch can still have the envelope.
+		smallEnvelopes.Put(s.small)
 	}
 	return results[0], nil
 }

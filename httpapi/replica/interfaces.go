@@ -18,9 +18,9 @@ type Consensus interface {
 	// SubmitTimed is like Submit. It calls note with the duration of each stage.
 	SubmitTimed(ctx context.Context, c stream.Command, note func(stage string, took time.Duration)) (stream.Result, error)
 
-	// Announce reports that n calls of Submit follow at once, so that their commands can share a batch. A negative
-	// n withdraws calls.
-	Announce(n int)
+	// SubmitAll is Submit for commands that share a log entry, in their order. It passes the result of each one to done,
+	// on the goroutine of the caller.
+	SubmitAll(ctx context.Context, commands []stream.Command, done func(i int, r stream.Result, err error))
 
 	// IsCurrent reports without waiting whether WaitCurrent is unnecessary, as it can be on the only voter.
 	IsCurrent() bool

@@ -31,6 +31,9 @@ const (
 	allWrites = math.MaxInt32
 )
 
+// errMustWait is the result of reserve for a write with cannotWait whose folder must be settled first.
+var errMustWait = errors.New("the write must wait for its folder")
+
 // folderWrites are the writes of this node to a folder with a quota.
 type folderWrites struct {
 	running  *semaphore.Weighted // one unit for each admitted write, until its result
@@ -57,6 +60,8 @@ type quotaWrite struct {
 	isFree    bool // The producer is temporary, and needs no room in the folder.
 	mayCreate bool
 	cmd       stream.Command // nil for a wake event
+
+	cannotWait bool // Its request holds room for other writes.
 }
 
 // quotaWriteOf returns a write without growth for a command that adds nothing to a folder.
@@ -154,6 +159,9 @@ func (k *quotaCheck) admit(ctx context.Context) error {
 	if ok, err := k.admitByEstimate(ctx); ok || err != nil {
 		return err
 	}
+	if k.write.cannotWait {
+		return errMustWait
+	}
 	w := k.writes
 	if err := w.settling.Acquire(ctx, 1); err != nil {
 		return err
@@ -176,7 +184,11 @@ func (k *quotaCheck) admit(ctx context.Context) error {
 // admitByEstimate admits a write that fits even if the replica has none of the writes admitted before.
 func (k *quotaCheck) admitByEstimate(ctx context.Context) (ok bool, err error) {
 	w, growth := k.writes, k.write.growth()
-	if err := w.running.Acquire(ctx, 1); err != nil {
+	if k.write.cannotWait {
+		if !w.running.TryAcquire(1) {
+			return false, nil
+		}
+	} else if err := w.running.Acquire(ctx, 1); err != nil {
 		return false, err
 	}
 	used, err := k.usage(ctx)

@@ -24,8 +24,6 @@ type Writer struct {
 	// Creation, unless nil, lets a first append create its missing stream as a PUT with this lifetime would.
 	// IgnoresRules does not apply to that stream.
 	Creation *stream.Lifetime
-	// IsAnnounced is set if Announce has counted the write. Write withdraws it if it proposes nothing.
-	IsAnnounced bool
 	// Timing, unless nil, gets the duration of each stage of a proposal, and at last that of the stage TotalStage.
 	Timing func(stage string, took time.Duration)
 }
@@ -40,12 +38,15 @@ type Client interface {
 	CheckCreation(name stream.Name) error
 }
 
-// write is the state of one call of Write.
+// write is the state of one call of Write, or of one append in WriteAll.
 type write struct {
 	Writer
 	replica *Replica
 	name    stream.Name
 	cmd     stream.Command
+
+	out stream.Outcome // of the last proposal
+	err error
 
 	creation  creation // see rule.go
 	forkLoads int      // see fork.go
@@ -53,53 +54,44 @@ type write struct {
 
 // Write changes the stream with a name. The error is a *stream.Rejection if the rules of the protocol have rejected
 // the command. Write does not use the memory of the command after it has returned.
-func (r *Replica) Write(ctx context.Context, by Writer, name stream.Name, cmd stream.Command) (out stream.Outcome, err error) {
+func (r *Replica) Write(ctx context.Context, by Writer, name stream.Name, cmd stream.Command) (_ stream.Outcome, err error) {
 	w := write{Writer: by, replica: r, name: name, cmd: cmd}
 	room := make(reservation, 0, 4)
-	defer func() {
-		room.release()
-		r.Withdraw(w.Writer)
-	}()
+	defer func() { room.release() }()
 
 	// The rule gives a new stream its defaults, and can let an append create the stream.
 	w.applyRule()
-	for again := true; again; {
+	for {
 		// Each folder with a quota keeps room for the write until the log has decided.
 		growth := quotaWriteOf(w.cmd)
 		room, err = r.reserve(ctx, w.Permit, growth, room)
 		if err != nil {
-			return out, err
+			return stream.Outcome{}, err
 		}
-		out, err = w.propose(ctx, w.cmd, growth.dataBytes)
+		w.out, w.err = w.propose(ctx, w.cmd, growth.dataBytes)
 		room = room.release()
-
-		// The log can reject a command for something that only this node can add.
-		rejection, isRejected := err.(*stream.Rejection)
-		switch {
-		case !isRejected:
-			again = false
-		case rejection.Code == stream.NotFound:
-			again, err = w.handleMissingStream(ctx, rejection)
-		case rejection.Code == stream.NeedsBytes:
-			again, err = w.loadForkBytes(ctx, rejection)
-		default:
-			return w.handleRejection(ctx, rejection)
+		if again := w.conclude(ctx); !again {
+			return w.out, w.err
 		}
 	}
-	if out.Duplicate {
-		r.metrics.producerDuplicates.Inc()
-	}
-	return out, err
 }
 
-// Announce is Consensus.Announce.
-func (r *Replica) Announce(n int) { r.cfg.Consensus.Announce(n) }
-
-// Withdraw takes back the announcement of a write that proposes nothing, so that the appends of other clients do not wait for it.
-func (r *Replica) Withdraw(by Writer) {
-	if by.IsAnnounced {
-		r.Announce(-1)
+// conclude completes the result of a proposal, or reports that the write must be proposed again. The log can reject a
+// command for something that only this node can add.
+func (w *write) conclude(ctx context.Context) (again bool) {
+	switch rejection, isRejected := w.err.(*stream.Rejection); {
+	case !isRejected:
+		if w.out.Duplicate {
+			w.replica.metrics.producerDuplicates.Inc()
+		}
+	case rejection.Code == stream.NotFound:
+		again, w.err = w.handleMissingStream(ctx, rejection)
+	case rejection.Code == stream.NeedsBytes:
+		again, w.err = w.loadForkBytes(ctx, rejection)
+	default:
+		w.out, w.err = w.handleRejection(ctx, rejection)
 	}
+	return again
 }
 
 // Submit proposes a command to which no rule and no quota applies. Its errors are those of Write.
@@ -119,10 +111,10 @@ func (r *Replica) Erase(ctx context.Context, name stream.Name) (stream.Outcome, 
 // propose sends a command to the log, as soon as the client has its share of the log.
 func (w *write) propose(ctx context.Context, cmd stream.Command, dataBytes uint64) (stream.Outcome, error) {
 	return admit.Submit(ctx, w.Permit, int64(dataBytes), func(ctx context.Context) (stream.Outcome, error) {
-		if err := w.rejectLate(ctx, cmd); err != nil {
+		late := lateCheck{replica: w.replica}
+		if err := late.reject(ctx, cmd); err != nil {
 			return stream.Outcome{}, err
 		}
-		w.IsAnnounced = false
 		if w.Timing == nil {
 			return w.replica.Submit(ctx, cmd)
 		}

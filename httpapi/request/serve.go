@@ -1,7 +1,6 @@
 package request
 
 import (
-	"context"
 	"log/slog"
 	"net/http"
 	"sync"
@@ -213,42 +212,34 @@ type Part struct {
 	Keeper    admit.Keeper
 }
 
-// PartResult is the response to a Part.
-type PartResult struct {
-	Status  int
-	Err     error  // nil after a success
-	Problem []byte // the body for Err
-}
-
-// ServePart serves a part like a single append of the client of c: it has the same limits, errors, metrics and log. The memory
-// of the part belongs to c. Several goroutines can call it at once.
-// handle checks the permissions, and returns the status of a success.
-func (c *Context) ServePart(p Part, handle func(context.Context, *admit.Permit) (status int, err error)) (result PartResult) {
+// BeginPart begins a part like a single append of the client of c: it has the same limits, errors, metrics and log. The
+// memory of the part belongs to c. The caller checks the permissions. It calls EndPart of the result, also after an error.
+func (c *Context) BeginPart(p Part) (*Context, error) {
 	part := c.pipeline.newContext(c.request, Append)
 	part.Principal, part.part = c.Principal, p
 	part.startLog()
-	defer func() {
-		part.Permit.Release()
-		if panicked := recover(); panicked != nil {
-			part.logPanic(panicked)
-			result.Err = problem.Internal
-		}
-		if result.Err != nil {
-			refusal := part.refusalOf(result.Err)
-			result.Status, result.Problem = refusal.Kind.Status, part.problemBody(refusal, result.Err)
-		}
-		part.record(result.Status, int64(len(result.Problem)))
-		part.recycle()
-	}()
 	cost := admit.Cost{Requests: 1, BodyBytes: int64(p.BodyBytes)}
 	if p.IsFirst {
 		cost.Requests = 0
 	}
 	if err := part.admit(cost, p.Keeper); err != nil {
 		part.Permit.CountBytes(p.BodyBytes) // Unlike that of a single append, the body has already been read.
-		return PartResult{Err: err}
+		return part, err
 	}
 	c.CountBodyBytes(p.BodyBytes)
-	result.Status, result.Err = handle(part.Ctx(), &part.Permit)
-	return result
+	return part, nil
+}
+
+// EndPart ends a part with the status of a success, or with an error. It returns the final status, and the body for the
+// error. c must not be used afterwards.
+func (c *Context) EndPart(success int, err error) (status int, problemBody []byte) {
+	c.Permit.Release()
+	status = success
+	if err != nil {
+		refusal := c.refusalOf(err)
+		status, problemBody = refusal.Kind.Status, c.problemBody(refusal, err)
+	}
+	c.record(status, int64(len(problemBody)))
+	c.recycle()
+	return status, problemBody
 }

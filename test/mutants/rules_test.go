@@ -22,7 +22,7 @@ var ruleMutants = []mutant{
 	{
 		name:   "late write proposed",
 		breaks: "the body of a write to a blocked folder is refused, and reaches the disks",
-		edits:  []edit{{"httpapi/replica/write.go", "w.rejectLate(ctx, cmd); err != nil", "w.rejectLate(ctx, cmd); err != nil && false"}},
+		edits:  []edit{{"httpapi/replica/write.go", "late.reject(ctx, cmd); err != nil", "late.reject(ctx, cmd); err != nil && false"}},
 		caught: []catcher{inUnit("test/sim", "TestRefusedWritesOfAnErasedFolderReachNoDisk")},
 	},
 	{

@@ -27,7 +27,7 @@ var servingPackages = []string{"httpapi", "httpapi/folders", "httpapi/subscripti
 // or in real requests.
 var schemaOfType = map[string]map[string]string{
 	"httpapi": {
-		"appendView": "Append", "appendPart": "AppendPart", "partResult": "AppendResult", "readPart": "ReadPart",
+		"appendView": "Append", "partFields": "AppendPart", "partResult": "AppendResult", "readPart": "ReadPart",
 		"EraseStatus": "EraseStatus", "EraseMember": "EraseMember", "accessBody": "", "batchResults": "",
 	},
 	"httpapi/live":    {"partEnd": "EndEvent"},
@@ -196,6 +196,11 @@ func (n *node) compareTypes() {
 				types[spec.Name.Name] = s
 			}
 		}
+		for _, method := range syntaxOf[*ast.FuncDecl](n.t, pkg) {
+			if method.Name.Name == "Field" && method.Recv != nil {
+				types[strings.TrimPrefix(gotypes.ExprString(method.Recv.List[0].Type), "*")] = decodedFields(method)
+			}
+		}
 		for _, spec := range syntaxOf[*ast.TypeSpec](n.t, "stream") { // Other packages embed its types.
 			if s, ok := spec.Type.(*ast.StructType); ok {
 				types["stream."+spec.Name.Name] = s
@@ -224,6 +229,17 @@ func (n *node) compareTypes() {
 			}
 		}
 	}
+}
+
+// decodedFields returns a struct with a tag for each name that the method of a jsonfields.Object accepts.
+func decodedFields(method *ast.FuncDecl) *ast.StructType {
+	fields := new(ast.FieldList)
+	for n := range ast.Preorder(method.Body) {
+		if name, ok := n.(*ast.BasicLit); ok {
+			fields.List = append(fields.List, &ast.Field{Tag: &ast.BasicLit{Value: "json:" + name.Value}})
+		}
+	}
+	return &ast.StructType{Fields: fields}
 }
 
 // fieldsOf returns the JSON fields of a struct, and whether each can be omitted.
