@@ -819,6 +819,8 @@ paths:
       tags: [subscriptions]
       summary: Create a subscription
       description: Needs the scope `subscribe` for its streams, and `append` for the wake stream.
+      parameters:
+        - {$ref: '#/components/parameters/max_streams'}
       requestBody:
         required: true
         content:
@@ -854,6 +856,8 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/Stream-Read-Consistency'}
         - {name: view, in: query, description: Adds each stream's position and lag in messages., schema: {type: string, enum: [lag]}}
+        - {$ref: '#/components/parameters/max_streams'}
+        - {name: prefix, in: query, description: 'Limits `streams`, `stuck` and `deferred` to a folder.', schema: {type: string}}
       responses:
         '200':
           description: The subscription.
@@ -2017,6 +2021,11 @@ components:
       description: 'The name of the stream, such as `users/42/chat`. Send its slashes unescaped: `a%2Fb` is another
         stream than `a/b`.'
       schema: {type: string}
+    max_streams:
+      name: max_streams
+      in: query
+      description: The most cursors in the response. If the subscription has more, only pending streams are listed.
+      schema: {type: integer, minimum: 0, maximum: 10000, default: 10000}
     subscription:
       name: id
       in: path
@@ -2719,16 +2728,19 @@ components:
           maximum: 86400000
           description: The time between the starts of two wakes.
         last_error: {type: string}
-        pending_streams: {type: integer, format: int64, description: Only for a subscription that uses fetch.}
+        pending_streams: {type: integer, format: int64, description: 'Only for a subscription that uses fetch, or if `streams` is incomplete.'}
+        streams_omitted: {type: boolean, description: There are more streams than `max_streams`.}
         failing_streams: {type: integer, format: int64}
         workers: {type: array, items: {$ref: '#/components/schemas/Worker'}}
         stuck: {type: array, items: {$ref: '#/components/schemas/StuckStream'}}
+        deferred: {type: array, description: 'Streams that wait with a reason, which is in `error`.', items: {$ref: '#/components/schemas/StuckStream'}}
         state: {$ref: '#/components/schemas/SubscriptionState'}
         problems: {type: array, items: {$ref: '#/components/schemas/SubscriptionProblem'}}
         paused_at: {type: integer, format: int64, description: In Unix milliseconds.}
         unattended_since: {type: integer, format: int64, description: In Unix milliseconds. The backlog has had no worker since then.}
         absent_workers: {type: integer, format: int64, description: Workers that have ignored available work for a lease period.}
         waiting_streams: {type: integer, format: int64, description: Streams whose handler has chosen a delay.}
+        deferred_streams: {type: integer, format: int64, description: Waiting streams whose handler has given a reason.}
         stuck_streams: {type: integer, format: int64, description: Streams whose next message has failed at least five times.}
         running_since: {type: integer, format: int64, description: In Unix milliseconds. The start of the longest running call.}
         lost_streams: {type: integer, format: int64, description: Streams that lost unacknowledged data to expiry or retention.}
@@ -2747,13 +2759,13 @@ components:
     SubscriptionState:
       description: The kind of the most urgent problem that affects the processing now. Later versions can add values.
       type: string
-      enum: [active, paused, failed, no_workers, failing, workers_died, slow]
+      enum: [active, paused, failed, no_workers, failing, workers_died, slow, deferred]
     SubscriptionProblem:
       description: A part of the node's diagnosis. Lists have the most urgent problem first.
       type: object
       required: [kind, severity, text, fix]
       properties:
-        kind: {type: string, enum: [paused, failed, no_workers, failing, workers_died, slow, lost]}
+        kind: {type: string, enum: [paused, failed, no_workers, failing, workers_died, slow, deferred, lost]}
         severity: {type: string, enum: [notice, warning, critical]}
         text: {type: string, description: For people. The wording can change.}
         fix: {type: string}
@@ -2844,6 +2856,7 @@ components:
         unattended_since: {type: integer, format: int64, description: In Unix milliseconds. The backlog has had no worker since then.}
         absent_workers: {type: integer, format: int64, description: Workers that have ignored available work for a lease period.}
         waiting_streams: {type: integer, format: int64, description: Streams whose handler has chosen a delay.}
+        deferred_streams: {type: integer, format: int64, description: Waiting streams whose handler has given a reason.}
         stuck_streams: {type: integer, format: int64, description: Streams whose next message has failed at least five times.}
         running_since: {type: integer, format: int64, description: In Unix milliseconds. The start of the longest running call.}
         lost_streams: {type: integer, format: int64, description: Streams that lost unacknowledged data to expiry or retention.}

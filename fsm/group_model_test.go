@@ -90,7 +90,7 @@ func TestAGroupFollowsItsModel(t *testing.T) {
 		})
 	}
 	for _, event := range []string{"inside an append", "retry", "single", "suspect", "closed", "trimmed", "lease again", "revoked", "late ack", "wake", "pass",
-		"pause", "wait"} {
+		"pause", "wait", "deferred"} {
 		if seen[event] == 0 {
 			t.Errorf("%q is missing in %v", event, seen)
 		}
@@ -343,6 +343,9 @@ func (m *groupModel) fetch(worker int, hasFaults bool) {
 			a.Error = fmt.Sprint("error ", m.index)
 			if m.level >= stream.TimersFeatureLevel && oneIn(2) {
 				a.RetryAfter = time.Duration(1+m.IntN(20)) * time.Second
+				if m.index%2 == 0 {
+					a.Error = subs.UnexplainedError
+				}
 			}
 		}
 		a.To, a.Done, _ = m.FindMessage(b.Stream, b.next) // A removed message leaves the cursor.
@@ -448,16 +451,19 @@ func (m *groupModel) checkGroup() {
 		if l.Rank != 0 {
 			pending = append(pending, name)
 		}
-		m.note("wait", l.Hold == subs.Waiting)
+		m.note("wait", l.Hold == subs.Waiting && !l.IsDeferred)
+		m.note("deferred", l.IsDeferred)
 		count(&want.Held, l.Hold != subs.NotHeld)
 		count(&want.HeldPending, l.Hold != subs.NotHeld && l.Rank != 0)
 		count(&want.Leased, l.Hold == subs.Leased || l.Hold == subs.Revoked)
 		count(&want.WaitingLinks, l.Hold == subs.Waiting)
+		count(&want.DeferredLinks, l.IsDeferred)
 		count(&want.FailingLinks, l.IsFailing())
 		count(&want.StuckLinks, l.IsFailing() && l.Errors+l.Crashes >= 5)
 		count(&want.ReadySuspects, l.Crashes > 0 && l.Expiries > 1 && l.QueueRank() != 0)
 		m.require(l.Errors+l.Crashes <= l.Attempts, "%+v has more faults than attempts", l)
-		keys[name] = l.IsFailing()
+		m.require(!l.IsDeferred || l.Hold == subs.Waiting, "%+v has a reason, but does not wait", l)
+		keys[name], keys["reason of "+name] = l.IsFailing(), l.IsDeferred
 		keys[subs.QueueEntry{Rank: l.Rank, Name: name}] = l.Rank != 0 && l.Hold == subs.NotHeld
 		keys[subs.Deadline{At: l.At, Kind: subs.LinkDeadline, Name: string(name)}] = l.Hold != subs.NotHeld && l.Hold != subs.Leased
 	}
@@ -476,7 +482,8 @@ func (m *groupModel) indexKeys(due stream.Time) map[any]bool {
 		return true
 	}
 	err := errors.Join(
-		m.EachLinkError(m.number, func(name stream.Name, _ string) bool { return add(name) }),
+		m.EachLinkError(m.number, "", func(name stream.Name, _ string) bool { return add(name) }),
+		m.EachWaitReason(m.number, "", func(name stream.Name, _ string) bool { return add("reason of " + name) }),
 		m.engine.Queue(m.number, 0, math.MaxUint64, func(rank uint64, name stream.Name) bool { return add(subs.QueueEntry{Rank: rank, Name: name}) }),
 		m.engine.EachDeadline(m.number, 0, 0, "", func(at stream.Time, kind byte, name string) bool {
 			m.require(due != 0 && due <= at, "the timer of %s at %d is not scheduled by %d", name, at, due)

@@ -20,9 +20,15 @@ func (m *Machine) EachWorker(number uint64, visit func(*subs.Worker) bool) error
 	})
 }
 
-// EachLinkError visits the failing streams of a subscription with their last errors, until visit returns false.
-func (m *Machine) EachLinkError(number uint64, visit func(name stream.Name, text string) bool) error {
-	return m.engine.EachLinkError(number, visit)
+// EachLinkError visits the failing streams of a subscription whose names have a prefix, with their last errors, until visit
+// returns false.
+func (m *Machine) EachLinkError(number uint64, prefix string, visit func(name stream.Name, text string) bool) error {
+	return m.engine.EachLinkError(number, prefix, visit)
+}
+
+// EachWaitReason is EachLinkError for the streams that wait with a reason.
+func (m *Machine) EachWaitReason(number uint64, prefix string, visit func(name stream.Name, text string) bool) error {
+	return m.engine.EachWaitReason(number, prefix, visit)
 }
 
 // ReuseIterators speeds up reads of many streams; see storage.Engine.ReuseIterators.

@@ -97,7 +97,7 @@ func (s *subscriptionState) stageWorkers(b *storage.Batch) {
 	}
 }
 
-// stageWork makes the stored deadline and error follow the link.
+// stageWork makes the stored deadline, error and reason follow the link.
 func (c *linkChange) stageWork(b *storage.Batch, key linkKey) {
 	b.MoveDeadline(key.number, byte(subs.LinkDeadline), string(key.name), c.storedLink.DeadlineAt(), c.link.DeadlineAt())
 	switch {
@@ -105,5 +105,11 @@ func (c *linkChange) stageWork(b *storage.Batch, key linkKey) {
 		b.PutLinkError(key.number, key.name, c.errorText)
 	case !c.link.IsFailing() && c.storedLink.IsFailing():
 		b.PutLinkError(key.number, key.name, "")
+	}
+	switch {
+	case c.link.IsDeferred && c.errorText != "":
+		b.PutWaitReason(key.number, key.name, c.errorText)
+	case !c.link.IsDeferred && c.storedLink.IsDeferred:
+		b.PutWaitReason(key.number, key.name, "")
 	}
 }

@@ -17,20 +17,16 @@ func (m *Machine) Links(number uint64, limit int) (infos []subs.LinkInfo, err er
 	if !ok {
 		return nil, nil
 	}
-	count := 0
-	err = m.engine.Linked(number, "", func(stream.Name) bool {
-		count++
-		return count <= limit
-	})
+	count, err := m.CountLinks(number, "", limit+1)
 	switch {
 	case err != nil:
 	case count <= limit:
-		infos, err = m.searchLinks(number, limit, false)
+		infos, err = m.LinksIn(number, "", limit)
 	case s.Queue.IsComplete():
 		infos, err = m.QueuedLinks(s, limit)
 		slices.SortFunc(infos, func(a, b subs.LinkInfo) int { return cmp.Compare(a.Name, b.Name) })
 	case s.Pending > 0:
-		infos, err = m.searchLinks(number, limit, true)
+		infos, err = m.searchLinks(number, "", limit, true)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("links of subscription %d: %w", number, err)
@@ -38,9 +34,15 @@ func (m *Machine) Links(number uint64, limit int) (infos []subs.LinkInfo, err er
 	return infos, nil
 }
 
+// LinksIn returns the first limit links whose names have a prefix.
+func (m *Machine) LinksIn(number uint64, prefix string, limit int) ([]subs.LinkInfo, error) {
+	return m.searchLinks(number, prefix, limit, false)
+}
+
 // searchLinks returns up to limit links in the order of their names.
-func (m *Machine) searchLinks(number uint64, limit int, pendingOnly bool) (infos []subs.LinkInfo, failed error) {
-	err := m.engine.Linked(number, "", func(name stream.Name) bool {
+func (m *Machine) searchLinks(number uint64, prefix string, limit int, pendingOnly bool) (infos []subs.LinkInfo, failed error) {
+	defer m.engine.ReuseIterators()()
+	err := m.eachLinkedIn(number, prefix, func(name stream.Name) bool {
 		info, ok, err := m.Link(number, name)
 		if failed = err; ok && (info.Pending || !pendingOnly) {
 			infos = append(infos, info)
@@ -58,6 +60,7 @@ func (m *Machine) QueuedLinks(s *subs.Subscription, limit int) (infos []subs.Lin
 	if limit == 0 {
 		return nil, nil
 	}
+	defer m.engine.ReuseIterators()()
 	err := m.engine.Queue(s.Number, s.Queue.Head, s.Queue.Last, func(_ uint64, name stream.Name) bool {
 		info, ok, err := m.Link(s.Number, name)
 		if failed = err; ok && info.Pending {
@@ -74,16 +77,26 @@ func (m *Machine) EachLinked(number uint64, visit func(stream.Name) bool) error 
 	return m.engine.Linked(number, "", visit)
 }
 
-// HasLinkIn reports whether a subscription is linked to a stream whose name has a prefix.
-func (m *Machine) HasLinkIn(number uint64, prefix string) (found bool, err error) {
-	if _, found, err = m.engine.Link(stream.Name(prefix), number); found || err != nil {
-		return found, err
-	}
-	err = m.engine.Linked(number, stream.Name(prefix), func(name stream.Name) bool {
-		found = strings.HasPrefix(string(name), prefix)
-		return false
+// CountLinks counts up to limit links whose names have a prefix. It reads no cursor.
+func (m *Machine) CountLinks(number uint64, prefix string, limit int) (count int, err error) {
+	err = m.eachLinkedIn(number, prefix, func(stream.Name) bool {
+		count++
+		return count < limit
 	})
-	return found, err
+	return count, err
+}
+
+// eachLinkedIn is EachLinked for the names with a prefix.
+func (m *Machine) eachLinkedIn(number uint64, prefix string, visit func(stream.Name) bool) error {
+	if prefix != "" { // A name can end with a slash.
+		_, isLinked, err := m.engine.Link(stream.Name(prefix), number)
+		if err != nil || isLinked && !visit(stream.Name(prefix)) {
+			return err
+		}
+	}
+	return m.engine.Linked(number, stream.Name(prefix), func(name stream.Name) bool {
+		return strings.HasPrefix(string(name), prefix) && visit(name)
+	})
 }
 
 // Link returns one link with the state of its stream. ok is false if there is no such link.

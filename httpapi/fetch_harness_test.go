@@ -23,8 +23,12 @@ func (n *testNode) EachWorker(number uint64, visit func(*subs.Worker) bool) erro
 
 func (n *testNode) ReuseIterators() func() { return n.database().ReuseIterators() }
 
-func (n *testNode) EachLinkError(number uint64, visit func(stream.Name, string) bool) error {
-	return n.database().EachLinkError(number, visit)
+func (n *testNode) EachLinkError(number uint64, prefix string, visit func(stream.Name, string) bool) error {
+	return n.database().EachLinkError(number, prefix, visit)
+}
+
+func (n *testNode) EachWaitReason(number uint64, prefix string, visit func(stream.Name, string) bool) error {
+	return n.database().EachWaitReason(number, prefix, visit)
 }
 
 func (n *testNode) WatchGroup(number uint64, worker string) (<-chan struct{}, func() bool, func(subs.Demand), func()) {

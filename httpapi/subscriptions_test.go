@@ -26,8 +26,12 @@ func (n *testNode) EachLinked(number uint64, visit func(stream.Name) bool) error
 	return n.database().EachLinked(number, visit)
 }
 
-func (n *testNode) HasLinkIn(number uint64, prefix string) (bool, error) {
-	return n.database().HasLinkIn(number, prefix)
+func (n *testNode) LinksIn(number uint64, prefix string, limit int) ([]subs.LinkInfo, error) {
+	return n.database().LinksIn(number, prefix, limit)
+}
+
+func (n *testNode) CountLinks(number uint64, prefix string, limit int) (int, error) {
+	return n.database().CountLinks(number, prefix, limit)
 }
 
 func (n *testNode) IsUpdating(name stream.Name) bool { return n.database().IsUpdating(name) }

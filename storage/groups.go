@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"math"
@@ -14,6 +15,7 @@ const (
 	groupDeadlines            // time kind name: no value
 	// name: the last error of a stream. The text can contain user data. As a key of its own, it leaves a tombstone, which an erase finds.
 	groupErrors
+	groupReasons // like groupErrors, for the streams that wait with a reason
 )
 
 func appendGroupKey(b []byte, number uint64, table byte) []byte {
@@ -28,6 +30,11 @@ func (b *Batch) PutWorker(number uint64, name string, encoded []byte) {
 // PutLinkError sets the last error of a stream in a subscription; "" removes it.
 func (b *Batch) PutLinkError(number uint64, name stream.Name, text string) {
 	b.putOrDelete(text != "", append(appendGroupKey(b.key[:0], number, groupErrors), name...), []byte(text))
+}
+
+// PutWaitReason sets the reason why a stream waits in a subscription; "" removes it.
+func (b *Batch) PutWaitReason(number uint64, name stream.Name, text string) {
+	b.putOrDelete(text != "", append(appendGroupKey(b.key[:0], number, groupReasons), name...), []byte(text))
 }
 
 // MoveDeadline moves an entry in the time index of a subscription. The time 0 means no entry.
@@ -50,9 +57,20 @@ func (e *Engine) EachWorker(number uint64, fn func(encoded []byte) (bool, error)
 	return e.eachOfGroup(number, groupWorkers, nil, func(_, v []byte) (bool, error) { return fn(v) })
 }
 
-// EachLinkError calls fn with the failing streams of a subscription in the order of their names, until fn returns false.
-func (e *Engine) EachLinkError(number uint64, fn func(name stream.Name, text string) bool) error {
-	return e.eachOfGroup(number, groupErrors, nil, func(key, v []byte) (bool, error) { return fn(stream.Name(key), string(v)), nil })
+// EachLinkError calls fn with the failing streams of a subscription whose names have a prefix, in order, until fn returns false.
+func (e *Engine) EachLinkError(number uint64, prefix string, fn func(name stream.Name, text string) bool) error {
+	return e.eachText(number, groupErrors, prefix, fn)
+}
+
+// EachWaitReason is EachLinkError for the streams that wait with a reason.
+func (e *Engine) EachWaitReason(number uint64, prefix string, fn func(name stream.Name, text string) bool) error {
+	return e.eachText(number, groupReasons, prefix, fn)
+}
+
+func (e *Engine) eachText(number uint64, table byte, prefix string, fn func(name stream.Name, text string) bool) error {
+	return e.eachOfGroup(number, table, []byte(prefix), func(key, v []byte) (bool, error) {
+		return bytes.HasPrefix(key, []byte(prefix)) && fn(stream.Name(key), string(v)), nil
+	})
 }
 
 // EachDeadline calls fn with the deadlines of a subscription from a place in the index on, in order, until fn returns false.

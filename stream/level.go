@@ -93,6 +93,8 @@ const (
 	AppendLifetimeFeatureLevel = 14
 	// TemporaryProducersFeatureLevel keeps temporary producers outside the streams, and forgets idle ones.
 	TemporaryProducersFeatureLevel = 15
+	// WaitReasonsFeatureLevel keeps the reason for which a handler has asked to wait.
+	WaitReasonsFeatureLevel = 15
 )
 
 // ErrNewerLevel is wrapped by the error for an envelope above FeatureLevel.

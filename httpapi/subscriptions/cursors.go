@@ -3,7 +3,6 @@ package subscriptions
 import (
 	"fmt"
 	"net/http"
-	"strings"
 
 	"mainstem/httpapi/request"
 	"mainstem/stream"
@@ -86,11 +85,8 @@ func (a *API) moveCursors(c *request.Context, cmd subs.RewindAll, q cursorReques
 		return invalidRequest("this offset belongs to one stream; omit offset, or use a time such as time:2026-12-26T10:00:00Z")
 	}
 	if q.Folder != nil {
-		if cmd.Folder, err = stream.ParseNamePrefix(strings.TrimLeft(*q.Folder, "/")); err != nil {
-			return invalidRequest(err.Error())
-		}
-		if !strings.HasSuffix(cmd.Folder, "/") && !strings.HasSuffix(cmd.Folder, "%2F") {
-			return invalidRequest("the folder does not end with a slash; add one, because users/4 would also select the streams of users/42")
+		if cmd.Folder, err = parseFolder(*q.Folder); err != nil {
+			return err
 		}
 		if err := a.checkFolder(c, cmd.ID, cmd.Folder); err != nil {
 			return err
@@ -105,8 +101,8 @@ func (a *API) checkFolder(c *request.Context, id subs.ID, folder string) error {
 	if err != nil {
 		return err
 	}
-	isLinked, err := a.Subscriptions.HasLinkIn(sub.Number, folder)
-	if err == nil && !isLinked {
+	count, err := a.Subscriptions.CountLinks(sub.Number, folder, 1)
+	if err == nil && count == 0 {
 		return &subs.Rejection{Code: subs.InvalidOffset, Detail: "the subscription has no streams in this folder; check its name"}
 	}
 	return err

@@ -18,6 +18,7 @@ import (
 type Groups interface {
 	triage.Source
 	Worker(number uint64, name string) (*subs.Worker, error)
+	EachWaitReason(number uint64, prefix string, visit func(name stream.Name, text string) bool) error
 	WatchGroup(number uint64, worker string) (changed <-chan struct{}, workerChanged func() bool, enqueue func(subs.Demand), stop func())
 	ReuseIterators() (stop func())
 	IndexAt(name stream.Name, o stream.Offset) (uint64, error)

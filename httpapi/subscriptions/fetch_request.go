@@ -3,7 +3,6 @@ package subscriptions
 import (
 	"errors"
 	"math"
-	"strings"
 	"time"
 
 	"mainstem/httpapi/admit"
@@ -118,19 +117,13 @@ func (k *leaseAck) parse() (subs.LeaseAck, error) {
 	}
 	ack := subs.LeaseAck{Lease: subs.Lease{Stream: name, Token: k.Lease}, Keep: k.Keep}
 	if k.Error != nil {
-		if ack.Error = shorten(*k.Error); ack.Error == "" {
-			ack.Error = "the handler has failed"
-		}
+		ack.Error = errorText(*k.Error, k.RetryAfter != nil)
 	}
 	if k.RetryAfter != nil {
 		ms := min(*k.RetryAfter, uint64(subs.RetryAfterMax.Milliseconds()))
 		ack.RetryAfter = max(time.Duration(ms)*time.Millisecond, subs.RetryAfterMin)
 	}
 	return ack, nil
-}
-
-func shorten(text string) string {
-	return strings.ToValidUTF8(text[:min(len(text), subs.ErrorBytesMax)], "")
 }
 
 // findCursors translates the indexes of acknowledgements. It returns false if it needs a current database.

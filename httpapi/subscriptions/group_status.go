@@ -3,6 +3,7 @@ package subscriptions
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"mainstem/auth"
@@ -14,7 +15,7 @@ import (
 )
 
 const (
-	// stuckMax limits the failing streams in the description of a subscription, and also the long-running ones.
+	// stuckMax limits the failing streams in the description of a subscription, and also the long-running and the deferred ones.
 	stuckMax = 100
 	// stuckAfter is the time without progress from which a leased stream is shown.
 	stuckAfter = 5 * time.Second
@@ -25,10 +26,11 @@ const (
 
 // groupBody has the members of a subscription's description that concern fetch.
 type groupBody struct {
-	Pending uint64       `json:"pending_streams,omitempty"`
-	Failing int          `json:"failing_streams,omitempty"`
-	Workers []workerBody `json:"workers,omitempty"`
-	Stuck   []stuckBody  `json:"stuck,omitempty"`
+	Pending  uint64       `json:"pending_streams,omitempty"`
+	Failing  int          `json:"failing_streams,omitempty"`
+	Workers  []workerBody `json:"workers,omitempty"`
+	Stuck    []stuckBody  `json:"stuck,omitempty"`
+	Deferred []stuckBody  `json:"deferred,omitempty"`
 }
 
 type workerBody struct {
@@ -54,8 +56,9 @@ type stuckBody struct {
 	Cause triage.Kind `json:"cause,omitempty"`
 }
 
-// describeGroup returns the workers of a subscription, and its streams that fail or make no progress.
-func (a *API) describeGroup(c *request.Context, sub *subs.Subscription) (b groupBody, failed error) {
+// describeGroup returns the workers of a subscription, and its streams in a folder that fail, wait with a reason, or make
+// no progress.
+func (a *API) describeGroup(c *request.Context, sub *subs.Subscription, folder string) (b groupBody, failed error) {
 	if a.Groups == nil || sub.Group.Version == 0 && sub.Config.Kind != subs.FetchOnly {
 		return b, nil
 	}
@@ -65,21 +68,27 @@ func (a *API) describeGroup(c *request.Context, sub *subs.Subscription) (b group
 		failed = cmp.Or(failed, err)
 		return l
 	}
-	err := a.Groups.EachLinkError(sub.Number, func(name stream.Name, text string) bool {
-		if l := link(name); l.Work.IsFailing() {
-			if l.Trimmed || !a.mayShowError(c, name) { // The message can have been erased.
-				text = ""
+	collect := func(into *[]stuckBody, applies func(subs.Work) bool) func(stream.Name, string) bool {
+		return func(name stream.Name, text string) bool {
+			if l := link(name); applies(l.Work) {
+				if l.Trimmed || !a.mayShowError(c, name) { // The message can have been erased.
+					text = ""
+				}
+				*into = append(*into, a.describeStuck(l, text))
 			}
-			b.Stuck = append(b.Stuck, a.describeStuck(l, text))
+			return len(*into) < stuckMax
 		}
-		return len(b.Stuck) < stuckMax
-	})
+	}
+	err := cmp.Or(
+		a.Groups.EachLinkError(sub.Number, folder, collect(&b.Stuck, subs.Work.IsFailing)),
+		a.Groups.EachWaitReason(sub.Number, folder, collect(&b.Deferred, func(w subs.Work) bool { return w.IsDeferred })))
 	now := a.Replica.LatestLogTime()
 	failing, stuckAt := len(b.Stuck), now.Add(-stuckAfter)
 	err = cmp.Or(err, a.Groups.EachWorker(sub.Number, func(w *subs.Worker) bool {
 		if !w.IsStopping || len(w.Leases) > 0 {
 			b.Workers = append(b.Workers, workerBody{w.Name, len(w.Leases), w.ActiveAt, w.IsFailing(), w.IsStopping, sub.IsAbsent(w, now)})
 		}
+		w.Leases = slices.DeleteFunc(w.Leases, func(l subs.Lease) bool { return !strings.HasPrefix(string(l.Stream), folder) })
 		slices.SortFunc(w.Leases, func(a, b subs.Lease) int { return cmp.Compare(a.Token, b.Token) })
 		for _, lease := range w.Leases[:min(len(w.Leases), checkedLeasesMax)] {
 			l := link(lease.Stream)

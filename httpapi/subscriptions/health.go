@@ -19,6 +19,7 @@ type healthBody struct {
 	AbsentWorkers   int         `json:"absent_workers,omitempty"`
 	StuckStreams    int         `json:"stuck_streams,omitempty"`
 	WaitingStreams  int         `json:"waiting_streams,omitempty"`
+	DeferredStreams int         `json:"deferred_streams,omitempty"`
 	RunningSince    stream.Time `json:"running_since,omitempty"`
 	LostStreams     uint64      `json:"lost_streams,omitempty"`
 	LostBytes       uint64      `json:"lost_bytes,omitempty"`
@@ -39,7 +40,7 @@ func (a *API) describeHealth(s *subs.Subscription, webhookError string) (healthB
 	return healthBody{
 		State: d.State, Problems: d.Problems, PausedAt: s.PausedAt, UnattendedSince: s.UnattendedSince(now),
 		AbsentWorkers: d.Workers.Absent, RunningSince: d.Workers.RunningSince,
-		StuckStreams: s.Group.StuckLinks, WaitingStreams: s.Group.WaitingLinks,
+		StuckStreams: s.Group.StuckLinks, WaitingStreams: s.Group.WaitingLinks, DeferredStreams: s.Group.DeferredLinks,
 		LostStreams: s.Lost.Streams, LostBytes: s.Lost.Bytes, LostAt: s.Lost.At,
 	}, err
 }

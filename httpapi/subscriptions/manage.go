@@ -48,6 +48,10 @@ func (a *API) create(c *request.Context, id subs.ID) error {
 	if err != nil {
 		return err
 	}
+	view, err := parseView(c)
+	if err != nil {
+		return err
+	}
 	ctx, config, steps := c.Ctx(), &q.Config, math.MaxInt
 	if q.fromStart {
 		steps = awaitedStepsMax
@@ -79,7 +83,7 @@ func (a *API) create(c *request.Context, id subs.ID) error {
 	if out.Created {
 		status = http.StatusCreated
 	}
-	return a.writeSubscription(c, status, sub)
+	return a.writeSubscription(c, status, sub, view)
 }
 
 func (a *API) parseConfig(q *subscriptionRequest) (config subs.Config, err error) {
@@ -167,13 +171,8 @@ func (a *API) publicBase(r *http.Request) string {
 	return basePath
 }
 
-const (
-	// shownStreamsMax limits the streams in the description of a subscription. If there are more,
-	// only those with pending data are shown.
-	shownStreamsMax = 10_000
-	// listedSubscriptionsMax limits one page of the listing.
-	listedSubscriptionsMax = 1000
-)
+// listedSubscriptionsMax limits one page of the listing.
+const listedSubscriptionsMax = 1000
 
 // subscriptionBody describes a subscription (§6.3). Members without a value are null.
 type subscriptionBody struct {
@@ -190,7 +189,8 @@ type subscriptionBody struct {
 	Description    *string      `json:"description"`
 	patternList
 	wakeOptions
-	LastError string `json:"last_error,omitempty"`
+	LastError      string `json:"last_error,omitempty"`
+	StreamsOmitted bool   `json:"streams_omitted,omitempty"`
 	groupBody
 	healthBody
 }
@@ -229,6 +229,10 @@ type signingBody struct {
 
 // show responds to GET (§6.3).
 func (a *API) show(c *request.Context, id subs.ID) error {
+	view, err := parseView(c)
+	if err != nil {
+		return err
+	}
 	if err := c.WaitAsRequested(); err != nil {
 		return err
 	}
@@ -236,11 +240,11 @@ func (a *API) show(c *request.Context, id subs.ID) error {
 	if err != nil {
 		return err
 	}
-	return a.writeSubscription(c, http.StatusOK, sub)
+	return a.writeSubscription(c, http.StatusOK, sub, view)
 }
 
-func (a *API) writeSubscription(c *request.Context, status int, sub *subs.Subscription) error {
-	body, err := a.describe(c, sub)
+func (a *API) writeSubscription(c *request.Context, status int, sub *subs.Subscription, view view) error {
+	body, err := a.describe(c, sub, view)
 	if err != nil {
 		return err
 	}
@@ -255,36 +259,33 @@ func (a *API) deliveryErrors(ctx context.Context) map[uint64]string {
 	return nil
 }
 
-func (a *API) describe(c *request.Context, sub *subs.Subscription) (*subscriptionBody, error) {
-	links, err := a.links(c, sub.Number, shownStreamsMax)
-	if err != nil {
-		return nil, err
-	}
+func (a *API) describe(c *request.Context, sub *subs.Subscription, view view) (*subscriptionBody, error) {
 	b := &subscriptionBody{
 		ID: sub.ID, SubscriptionID: sub.ID, Type: sub.Config.Kind.String(), Status: sub.Status(),
 		Pattern: nullIfEmpty(sub.Config.Pattern), WakeStream: nullIfEmpty(sub.Config.WakeStream),
 		Description: nullIfEmpty(sub.Config.Description),
-		Streams:     make([]linkBody, len(links)), LeaseTTL: sub.Config.LeaseTTL.Milliseconds(),
+		LeaseTTL:    sub.Config.LeaseTTL.Milliseconds(),
 		CreatedAt:   time.UnixMilli(int64(sub.CreatedAt)).UTC().Format("2006-01-02T15:04:05.000Z"),
 		patternList: patternListOf(sub), wakeOptions: wakeOptionsOf(sub),
-	}
-	for i, l := range links {
-		b.Streams[i] = linkBody{Path: l.Name, LinkType: l.Type(), AckedOffset: l.Acked.String()}
 	}
 	if sub.Failed {
 		b.LastError = sub.FailureReason(a.deliveryErrors(c.Ctx())[sub.Number])
 	}
-	b.groupBody, err = admit.Do(c.Ctx(), &c.Permit, admit.Scan, func() (_ groupBody, err error) {
-		if c.Request().URL.Query().Get("view") == "lag" {
-			a.describeLags(links, b.Streams)
+	_, err := admit.Do(c.Ctx(), &c.Permit, admit.Scan, func() (_ any, err error) {
+		if b.Streams, b.StreamsOmitted, err = a.describeLinks(sub, view); err != nil {
+			return nil, err
 		}
 		if b.healthBody, err = a.describeHealth(sub, b.LastError); err != nil {
-			return groupBody{}, err
+			return nil, err
 		}
-		return a.describeGroup(c, sub)
+		b.groupBody, err = a.describeGroup(c, sub, view.folder)
+		return nil, err
 	})
 	if err != nil {
 		return nil, err
+	}
+	if b.StreamsOmitted || view.folder != "" { // The client cannot count them.
+		b.Pending = sub.Pending
 	}
 	if sub.Config.Kind == subs.Webhook {
 		kid, err := a.Webhooks.ActiveKeyID(c.Ctx())

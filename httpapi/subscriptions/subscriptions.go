@@ -32,8 +32,10 @@ type Database interface {
 	Link(number uint64, name stream.Name) (link subs.LinkInfo, ok bool, err error)
 	// EachLinked visits the streams of a subscription until visit returns false.
 	EachLinked(number uint64, visit func(stream.Name) bool) error
-	// HasLinkIn reports whether the name of a linked stream has a prefix.
-	HasLinkIn(number uint64, prefix string) (bool, error)
+	// LinksIn returns the first limit linked streams whose names have a prefix.
+	LinksIn(number uint64, prefix string, limit int) ([]subs.LinkInfo, error)
+	// CountLinks counts up to limit linked streams whose names have a prefix.
+	CountLinks(number uint64, prefix string, limit int) (int, error)
 	// EachLinkOf visits the subscriptions of a stream until visit returns false.
 	EachLinkOf(name stream.Name, visit func(*subs.Subscription, subs.Link) bool) error
 	// IsUpdating reports whether a subs.Pass of a stream is running.
@@ -68,7 +70,7 @@ const bodyValuesMax = 10 * subs.StreamsMax
 //
 //	jwks.json      the signing keys
 //	subscriptions  listedSubscriptionsMax entries, after a pass over the subscriptions in memory and the workers of busy ones
-//	PUT, GET       shownStreamsMax streams, shownWorkersMax workers, and twice stuckMax stuck streams
+//	PUT, GET       shownStreamsMax streams, shownWorkersMax workers, and three times stuckMax stuck or deferred streams
 //	fetch          subs.StreamsMax streams, and subs.FetchBytesMax of messages
 //	claim          claimedStreamsMax streams
 //	ack, callback  claimedStreamsMax streams

@@ -270,6 +270,9 @@ const linkVersion = 1
 // excusedLinkVersion replaces linkVersion if Work.IsExcused holds. TimerSince is then the last number.
 const excusedLinkVersion = 2
 
+// deferredLinkVersion replaces excusedLinkVersion if Work.IsDeferred holds too.
+const deferredLinkVersion = 3
+
 // The flags of an encoded link.
 const (
 	linkExplicit     = 1 << iota
@@ -290,7 +293,7 @@ func AppendLink(b []byte, l Link) []byte {
 	hasWork, hasFaults := l.Work != Work{}, l.Faults != Faults{}
 	flags |= flagIf(l.Explicit, linkExplicit) | flagIf(l.Rank != 0, linkHasRank) | flagIf(hasWork, linkHasWork) |
 		flagIf(l.SawClose, linkSawClose) | flagIf(l.Trimmed, linkTrimmed) | flagIf(hasFaults, linkHasFaults)
-	b = append(b, max(linkVersion, flagIf(l.IsExcused, excusedLinkVersion)), flags)
+	b = append(b, max(linkVersion, flagIf(l.IsExcused, excusedLinkVersion), flagIf(l.IsDeferred, deferredLinkVersion)), flags)
 	b = binary.AppendUvarint(b, l.Acked.Incarnation)
 	b = binary.AppendUvarint(b, l.Acked.Pos)
 	if l.WakeOn != OnAppend {
@@ -324,7 +327,7 @@ func flagIf(isSet bool, flag byte) byte {
 
 // DecodeLink decodes a Link.
 func DecodeLink(b []byte) (Link, error) {
-	if len(b) < 2 || b[0] != linkVersion && b[0] != excusedLinkVersion {
+	if len(b) < 2 || b[0] < linkVersion || b[0] > deferredLinkVersion {
 		return Link{}, errMalformed
 	}
 	wakeOn := slices.Index(linkFlags[:], b[1]&^(linkExplicit|linkHasRank|linkHasWork|linkSawClose|linkTrimmed|linkHasFaults))
@@ -346,7 +349,7 @@ func DecodeLink(b []byte) (Link, error) {
 	if b[1]&linkHasFaults != 0 {
 		fields = append(fields, &l.Errors, &l.Crashes, &l.Expiries, &sliceEnd)
 	}
-	l.IsExcused = b[0] == excusedLinkVersion
+	l.IsExcused, l.IsDeferred = b[0] >= excusedLinkVersion, b[0] == deferredLinkVersion
 	if l.IsExcused {
 		fields = append(fields, &timerSince)
 	}

@@ -80,7 +80,7 @@ func sampleSubscription() *Subscription {
 		NextAttempt: epoch + 2, Failed: true, NotBefore: epoch + 4, Pending: 3, PendingSince: epoch + 3, Trigger: "a/b", Linking: true,
 		LinkedUpTo: "a/c", Deleted: true,
 		FirstURL: "https://g/", FromStart: true, Queue: Queue{State: Filling, WalkedUpTo: "a/d", Head: 5, Listed: 6, Last: 7, RewindTo: epoch},
-		Group:  Group{12, true, epoch + 7, 0, 1, 2, 3, 4, 5, 6, 7, 0, 8, 9, 0, 0, stream.ClockRepair{}, Deadline{}},
+		Group:  Group{12, true, epoch + 7, 0, 1, 2, 3, 4, 5, 6, 7, 0, 8, 9, 0, 0, 0, stream.ClockRepair{}, Deadline{}},
 		Rounds: Rounds{Current: 2, Since: epoch + 5, NextSince: epoch + 6, NextLinks: 1}}
 }
 
@@ -135,7 +135,7 @@ func TestEncodingsAreGolden(t *testing.T) {
 	for _, l := range []Link{{}, {Explicit: true, Acked: stream.Offset{Incarnation: 300, Pos: 1 << 50}},
 		{WakeOn: OnAppendOrClose, AckedClose: 7}, {Explicit: true, WakeOn: OnClose, ClosedDuring: 3},
 		{Rank: 300, Round: 4, Goal: 500}, {WakeOn: OnClose, AckedClose: 7, Rank: 2},
-		{Rank: 2, Work: Work{1, 2, 3, Leased, 11, epoch, true, false, false, 0, Faults{}}}, {Work: Work{Trimmed: true}},
+		{Rank: 2, Work: Work{1, 2, 3, Leased, 11, epoch, true, false, false, 0, false, Faults{}}}, {Work: Work{Trimmed: true}},
 		{Work: Work{Attempts: 3, Faults: Faults{1, 2, 4, epoch}}}} {
 		b := AppendLink(nil, l)
 		if got, err := DecodeLink(b); err != nil || got != l {

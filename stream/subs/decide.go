@@ -98,7 +98,7 @@ type LinkChange struct {
 	Name    stream.Name
 	Link    Link
 	Removed bool
-	Error   string // replaces the last error unless it is "", which stays while the link has Attempts
+	Error   string // replaces the last error unless it is "", which stays while the link is failing or deferred
 }
 
 // FeedChange replaces a feed. A zero Feed removes it.

@@ -32,6 +32,7 @@ type Group struct {
 
 	StuckLinks    int `json:",omitempty"` // those of FailingLinks with stuckFaults
 	ReadySuspects int `json:",omitempty"` // suspects in the Queue
+	DeferredLinks int `json:",omitempty"` // those of WaitingLinks with a reason
 
 	TimeRepair stream.ClockRepair `json:",omitzero"` // the last one that noteTimeRepair has seen
 	RetimeFrom Deadline           `json:",omitzero"` // where retime continues
@@ -165,6 +166,7 @@ func (g *Group) countLink(l Link, n int) {
 	addIf(&g.HeldPending, n, l.Hold != NotHeld && l.Rank != 0)
 	addIf(&g.Leased, n, l.Hold == Leased || l.Hold == Revoked)
 	addIf(&g.WaitingLinks, n, l.Hold == Waiting)
+	addIf(&g.DeferredLinks, n, l.IsDeferred)
 	addIf(&g.FailingLinks, n, l.IsFailing())
 	addIf(&g.StuckLinks, n, !l.IsExcused && l.Errors+l.Crashes >= stuckFaults)
 	addIf(&g.ReadySuspects, n, l.isSuspect() && l.QueueRank() != 0)

@@ -21,6 +21,7 @@ type Work struct {
 
 	IsExcused  bool        // the last attempt has ended with a timer, or with what was probably an ordinary kill
 	TimerSince stream.Time // while Waiting
+	IsDeferred bool        // Waiting with a reason, unlike a plain timer
 
 	Faults
 }
@@ -48,6 +49,11 @@ const (
 const (
 	// ErrorBytesMax limits the text of a failure.
 	ErrorBytesMax = 256
+	// UnexplainedError is the LeaseAck.Error of a worker that has given no reason, because an empty one means success.
+	UnexplainedError = "the handler has failed"
+	// inheritedReason replaces a reason that can quote a message of a fork's source. An erase of the source visits no links of
+	// the fork, so the text would stay on the disk until the wait ends.
+	inheritedReason = "the reason is not stored, because the stream has inherited this message"
 	// RetryAfterMin keeps a chosen retry delay from causing a busy loop.
 	RetryAfterMin = 100 * time.Millisecond
 	// RetryAfterMax limits a timer.
@@ -94,7 +100,7 @@ func (l Link) isOvertaken(s *stream.State) bool { return s.IsTrimmed() && l.posi
 
 // released returns the link without its hold. If it is pending, it goes to the end of the queue.
 func (l Link) released() Link {
-	l.Hold, l.At, l.Rank, l.SawClose, l.SliceEnd, l.TimerSince = NotHeld, 0, 0, false, 0, 0
+	l.Hold, l.At, l.Rank, l.SawClose, l.SliceEnd, l.TimerSince, l.IsDeferred = NotHeld, 0, 0, false, 0, 0, false
 	return l
 }
 
@@ -145,7 +151,7 @@ func (d *decision) retryLink(s *Subscription, l Link, a LeaseAck) {
 	pause := a.RetryAfter
 	switch {
 	case pause > 0 && d.hasTimers():
-		d.setTimer(s, a.Stream, l, pause)
+		d.setTimer(s, l, a)
 		return
 	case d.isLevel12():
 		pause = l.level12Backoff(a.Token)
@@ -160,12 +166,27 @@ func (d *decision) retryLink(s *Subscription, l Link, a LeaseAck) {
 func (d *decision) hasTimers() bool { return d.view.FeatureLevel() >= stream.TimersFeatureLevel }
 
 // setTimer ends a lease, and holds the link for a time unless its next message is gone.
-func (d *decision) setTimer(s *Subscription, name stream.Name, l Link, delay time.Duration) {
+func (d *decision) setTimer(s *Subscription, l Link, a LeaseAck) {
 	l = l.released()
 	l.Lease = 0
-	if state := d.view.Stream(name); l.isPending(d.view.Feed(name).ends(state), state) && !l.isOvertaken(state) {
+	state := d.view.Stream(a.Stream)
+	if l.isPending(d.view.Feed(a.Stream).ends(state), state) && !l.isOvertaken(state) {
 		l.Attempts++
-		l.Hold, l.At, l.TimerSince, l.IsExcused = Waiting, d.now.Add(delay), d.now, true
+		l.Hold, l.At, l.TimerSince, l.IsExcused = Waiting, d.now.Add(a.RetryAfter), d.now, true
+		l.IsDeferred = a.Error != UnexplainedError && d.view.FeatureLevel() >= stream.WaitReasonsFeatureLevel
 	}
-	d.setLink(s, name, l)
+	d.setLink(s, a.Stream, l)
+	if !l.IsDeferred {
+		return
+	}
+	if l.isAtInherited(state) {
+		a.Error = inheritedReason
+	}
+	d.change.Links[len(d.change.Links)-1].Error = a.Error
+}
+
+// isAtInherited reports whether the next append comes from the source of a fork, which includes the copy for a sub-offset.
+func (l Link) isAtInherited(s *stream.State) bool {
+	pos := l.position(s)
+	return pos < s.OwnStart || pos == s.OwnStart && s.Origin != nil && s.Origin.SubOffset > 0
 }

@@ -33,7 +33,7 @@ func sampleFailures(s *subs.Subscription, source Source) (c failureCauses, err e
 	}
 	var linkErr error
 	visited := 0
-	err = source.EachLinkError(s.Number, func(name stream.Name, _ string) bool {
+	err = source.EachLinkError(s.Number, "", func(name stream.Name, _ string) bool {
 		var l subs.LinkInfo
 		l, _, linkErr = source.Link(s.Number, name)
 		switch CauseOf(l.Work) {
@@ -65,10 +65,14 @@ func (d *Diagnosis) addFailures(c failureCauses) {
 
 // describe returns the number of streams with one cause, and says if it is only that of a sample.
 func (c failureCauses) describe(n int) string {
-	switch {
-	case c.total > sampledStreamsMax:
+	if c.total > sampledStreamsMax {
 		return fmt.Sprintf("at least %d of %d affected streams", n, c.total)
-	case n == 1:
+	}
+	return countStreams(n)
+}
+
+func countStreams(n int) string {
+	if n == 1 {
 		return "1 stream"
 	}
 	return fmt.Sprintf("%d streams", n)

@@ -30,8 +30,9 @@ const (
 	Failing     Kind = "failing" // the handler has reported an error
 	WorkersDied Kind = "workers_died"
 	Slow        Kind = "slow"
-	Lost        Kind = "lost"   // never a state
-	Active      Kind = "active" // never a problem
+	Deferred    Kind = "deferred" // the handler waits, and has given a reason
+	Lost        Kind = "lost"     // never a state
+	Active      Kind = "active"   // never a problem
 )
 
 // Severity says how urgent a problem is. A Notice needs no action.
@@ -60,7 +61,7 @@ func (p Problem) IsFailure() bool {
 // Source reads the consumer groups in the local database. *fsm.Machine implements it and documents the methods.
 type Source interface {
 	EachWorker(number uint64, visit func(*subs.Worker) bool) error
-	EachLinkError(number uint64, visit func(name stream.Name, text string) bool) error
+	EachLinkError(number uint64, prefix string, visit func(name stream.Name, text string) bool) error
 	Link(number uint64, name stream.Name) (link subs.LinkInfo, ok bool, err error)
 }
 
@@ -96,6 +97,9 @@ func Of(s *subs.Subscription, source Source, webhookError string, now stream.Tim
 		d.add(Slow, Warning, "A handler call has been running for "+formatAge(since, now)+".",
 			"If it hangs, restart its worker. The messages of its running calls are then delivered again.")
 	}
+	if n := s.Group.DeferredLinks; n > 0 {
+		d.State, d.Problems = cmp.Or(d.State, Deferred), append(d.Problems, Deferral(n))
+	}
 	d.State = cmp.Or(d.State, Active)
 	if s.Lost.At != 0 {
 		d.Problems = append(d.Problems, Loss(s.Lost.Bytes, age(s.Lost.At, now)))
@@ -114,8 +118,17 @@ func StateIn(s *subs.Subscription, l subs.Link, now stream.Time) Kind {
 		return NoWorkers
 	case l.Hold == subs.Leased && !l.IsFailing() && age(l.At, now) >= slowCall:
 		return Slow
+	case l.IsDeferred:
+		return Deferred
 	}
 	return cmp.Or(CauseOf(l.Work), Active)
+}
+
+// Deferral describes the streams that wait with a reason. It is a Notice, because the handler has chosen to wait.
+func Deferral(streams int) Problem {
+	return Problem{Kind: Deferred, Severity: Notice,
+		Text: "The handler has deferred " + countStreams(streams) + " because of an error.",
+		Fix:  "Later messages wait too. If the error persists, remove its cause."}
 }
 
 // Loss describes the unhandled data that a TTL or retention has removed, most recently some time ago.

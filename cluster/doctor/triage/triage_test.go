@@ -30,7 +30,7 @@ func (g *group) EachWorker(_ uint64, visit func(*subs.Worker) bool) error {
 	return nil
 }
 
-func (g *group) EachLinkError(_ uint64, visit func(stream.Name, string) bool) error {
+func (g *group) EachLinkError(_ uint64, _ string, visit func(stream.Name, string) bool) error {
 	for i := 0; i < len(g.failing) && visit(stream.Name(strconv.Itoa(i)), "secret"); i++ {
 	}
 	return nil
@@ -73,6 +73,9 @@ func TestOfNamesTheStateAndEachProblem(t *testing.T) {
 		},
 		`no_workers critical: No worker has taken work for 45s. warning: Workers died .*`: func(s *subs.Subscription, g *group) {
 			s.Group.FetchedAt, g.failing = now.Add(-45*time.Second), []subs.Work{killed}
+		},
+		`deferred notice: The handler has deferred 2 streams because of an error.`: func(s *subs.Subscription, _ *group) {
+			s.Group.DeferredLinks = 2
 		},
 		`paused notice: Paused for 1m0s.`: func(s *subs.Subscription, _ *group) { s.PausedAt = now.Add(-time.Minute) },
 		`paused notice: Paused for 0s. warning: It has no workers, .*`: func(s *subs.Subscription, _ *group) {
