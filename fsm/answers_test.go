@@ -76,8 +76,12 @@ func TestCachesAndBackgroundCommitsDoNotChangeTheDatabase(t *testing.T) {
 			}
 			want = append(want, plain.Apply(l))
 		}
-		for _, cached := range []int{1, 8, 1000} {
-			n := openNode(t, vfs.NewMem(), fsm.Config{BackgroundCommits: true, CachedStreams: cached})
+		for _, cfg := range []fsm.Config{
+			{CachedStreams: 1}, {CachedStreams: 8}, {CachedStreams: 1000},
+			{CachedStreams: 1, PackedStateBytes: 1 << 20}, {CachedStreams: 8, PackedStateBytes: 1 << 20},
+		} {
+			cfg.BackgroundCommits = true
+			n := openNode(t, vfs.NewMem(), cfg)
 			var got []any
 			for rest := logs; len(rest) > 0; {
 				count := min(1+g.IntN(3), len(rest))
@@ -87,7 +91,7 @@ func TestCachesAndBackgroundCommitsDoNotChangeTheDatabase(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !reflect.DeepEqual(got, want) || n.checksum() != plain.checksum() {
-				t.Fatalf("seed %d, %d cached streams: the results or the databases differ", seed, cached)
+				t.Fatalf("seed %d, %+v: the results or the databases differ", seed, cfg)
 			}
 			for _, name := range names {
 				got, _, _ := n.Info(name)

@@ -72,3 +72,39 @@ func BenchmarkAnswers(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkManyStreams reports the CPU time of a 1 KiB message in the goroutine that applies, including its share of fetches
+// and trims. docs/guides/capacity.md derives the ceiling of a cluster from it.
+func BenchmarkManyStreams(b *testing.B) {
+	for _, load := range []orders{
+		{name: "plain appends to 10,000 streams", streams: 10_000},
+		{name: "plain appends to 100,000 streams", streams: 100_000},
+		{name: "the pipeline", streams: 10_000, isPipeline: true},
+		{name: "a stream per order", streams: 10_000, isPipeline: true, life: 5},
+	} {
+		b.Run(load.name, func(b *testing.B) {
+			n := openNodeWith(b, storage.Config{Dir: b.TempDir()}, fsm.Config{BackgroundCommits: true})
+			defer n.WaitCommitted()
+			load.start(n)
+			apply := func() (took float64) {
+				l := load.nextEntry(n, 1024)
+				took = -cpuNanoseconds(b, unix.CLOCK_THREAD_CPUTIME_ID)
+				results := n.Apply(l)
+				took += cpuNanoseconds(b, unix.CLOCK_THREAD_CPUTIME_ID)
+				load.note(n, results)
+				return took
+			}
+			runtime.LockOSThread()
+			defer runtime.UnlockOSThread()
+			for load.appended < 300_000 { // beyond the age limit, and the first filling of the filter of IDs
+				apply()
+			}
+			applying, start := 0.0, cpuNanoseconds(b, unix.CLOCK_PROCESS_CPUTIME_ID)
+			for b.Loop() {
+				applying += apply()
+			}
+			b.ReportMetric(applying/float64(b.N*appendsPerEntry), "applying-ns/message")
+			b.ReportMetric((cpuNanoseconds(b, unix.CLOCK_PROCESS_CPUTIME_ID)-start)/float64(b.N*appendsPerEntry), "process-ns/message")
+		})
+	}
+}

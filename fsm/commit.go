@@ -50,6 +50,8 @@ type stagedCommit struct {
 	globals storage.Globals
 	changed []committedStream
 	records []pendingRecord
+
+	subscriptions subscriptionChanges
 }
 
 // commit writes the changes to the database, publishes them to readers, and then advances the
@@ -57,30 +59,25 @@ type stagedCommit struct {
 func (m *Machine) commit() {
 	m.stage()
 	m.write()
-	m.subscriptions.publish(m.txn.subscriptions)
-	m.applied.set(m.staged.globals.Applied)
 }
 
 // commitGroup commits at the end of ApplyBatch.
 func (m *Machine) commitGroup() {
-	t, c := m.txn, &m.staged
-	if !m.backgroundCommits || t.group.isAwaited || t.group.commands < backgroundAppendsMin ||
-		t.subscriptions.hasUnpublished() {
-		m.commit()
-		m.observer.Committed(c.globals.Applied, c.globals.Term)
+	if g := m.stage(); !m.backgroundCommits || g.isAwaited || g.commands < backgroundAppendsMin {
+		m.finishGroup()
 		return
 	}
-	m.stage()
-	m.decided.Store(c.globals.Applied)
-	c.writing.Go(func() {
-		m.write()
-		m.applied.set(c.globals.Applied)
-		m.observer.Committed(c.globals.Applied, c.globals.Term)
-	})
+	m.decided.Store(m.staged.globals.Applied)
+	m.staged.writing.Go(m.finishGroup)
 }
 
-// stage moves the changes of the transaction to m.staged.
-func (m *Machine) stage() {
+func (m *Machine) finishGroup() {
+	m.write()
+	m.observer.Committed(m.staged.globals.Applied, m.staged.globals.Term)
+}
+
+// stage moves the changes of the transaction to m.staged, and returns their commands.
+func (m *Machine) stage() (g group) {
 	t, c := m.txn, &m.staged
 	changed := t.stage()
 	m.removedBytes.Add(t.removedBytes)
@@ -92,10 +89,13 @@ func (m *Machine) stage() {
 	c.writing.Wait()
 	*c.batch, *t.batch = *t.batch, *c.batch // Parts of the transaction keep the pointer.
 	c.records, t.finished = t.finished, t.recycle(c.records)
-	c.changed, c.globals, t.group = changed, t.globals, group{}
+	c.changed, c.globals = changed, t.globals
+	t.subscriptions.moveChanges(&c.subscriptions)
+	g, t.group = t.group, group{}
+	return g
 }
 
-// write writes m.staged to the database and publishes its streams. It does not use the transaction.
+// write writes m.staged to the database, publishes it and advances the applied index. It does not use the transaction.
 func (m *Machine) write() {
 	c := &m.staged
 	m.tallies.committing.Lock()
@@ -113,6 +113,8 @@ func (m *Machine) write() {
 		clear(r.appends) // They refer to the memory of log entries.
 	}
 	c.changed = nil
+	m.subscriptions.publish(&c.subscriptions)
+	m.applied.set(c.globals.Applied)
 }
 
 // WaitDecided blocks until readers see each entry whose results ApplyBatch has returned. Unlike

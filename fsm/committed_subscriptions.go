@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync"
 
@@ -47,36 +48,57 @@ func (c *committedSubscriptions) load(writer *subscriptionState) {
 	c.notify()
 }
 
-// publish applies the changes of a commit and resets them in the state of the writer.
-func (c *committedSubscriptions) publish(writer *subscriptionState) {
-	if !writer.hasUnpublished() {
+// subscriptionChanges are the changes of one commit. They do not refer to anything that the writer changes afterwards.
+type subscriptionChanges struct {
+	byNumber                    map[uint64]*subs.Subscription // nil for a removed one
+	workers                     []workerKey
+	feeds                       map[stream.Name]subs.Feed
+	keys                        []subs.Key
+	keysChanged                 bool
+	wakesStarted, leasesExpired int
+}
+
+// moveChanges replaces c with the changes since the last commit, which must have been staged.
+func (s *subscriptionState) moveChanges(c *subscriptionChanges) {
+	*c = subscriptionChanges{keys: s.keys, keysChanged: s.keysChanged, wakesStarted: s.wakesStarted, leasesExpired: s.leasesExpired}
+	if len(s.changed)+len(s.changedWorkers)+len(s.feedsChanged) > 0 {
+		c.byNumber, c.feeds = make(map[uint64]*subs.Subscription, len(s.changed)), map[stream.Name]subs.Feed{}
+		c.workers = slices.Collect(maps.Keys(s.changedWorkers))
+	}
+	for number := range s.changed {
+		c.byNumber[number] = s.byNumber[number]
+	}
+	for name := range s.feedsChanged {
+		c.feeds[name] = s.feeds[name]
+	}
+	clear(s.changed)
+	clear(s.changedWorkers)
+	clear(s.feedsChanged)
+	s.keysChanged, s.wakesStarted, s.leasesExpired = false, 0, 0
+}
+
+// publish applies the changes of a commit.
+func (c *committedSubscriptions) publish(changes *subscriptionChanges) {
+	if changes.byNumber == nil && !changes.keysChanged {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.watches.notify(writer, c.byNumber) // The requests need c.mu to look, so they find the changes.
-	for number := range writer.changed {
-		if s := writer.byNumber[number]; s != nil {
+	c.watches.notify(changes, c.byNumber) // The requests need c.mu to look, so they find the changes.
+	for number, s := range changes.byNumber {
+		if s != nil {
 			c.put(s)
 		} else {
 			c.remove(number)
 		}
 	}
-	for name := range writer.feedsChanged {
-		c.putFeed(name, writer.feeds[name])
+	for name, f := range changes.feeds {
+		c.putFeed(name, f)
 	}
-	clear(writer.feedsChanged)
-	c.keys = writer.keys
-	c.wakesStarted += uint64(writer.wakesStarted)
-	c.leasesExpired += uint64(writer.leasesExpired)
-	clear(writer.changed)
-	clear(writer.changedWorkers)
-	writer.keysChanged, writer.wakesStarted, writer.leasesExpired = false, 0, 0
+	c.keys = changes.keys
+	c.wakesStarted += uint64(changes.wakesStarted)
+	c.leasesExpired += uint64(changes.leasesExpired)
 	c.notify()
-}
-
-func (s *subscriptionState) hasUnpublished() bool {
-	return len(s.changed)+len(s.changedWorkers)+len(s.feedsChanged) > 0 || s.keysChanged
 }
 
 func (c *committedSubscriptions) put(s *subs.Subscription) {

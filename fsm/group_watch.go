@@ -97,16 +97,16 @@ func (g *groupWatches) isUsed() bool {
 }
 
 // notify reports the changes of a commit. before has the subscriptions without them.
-func (g *groupWatches) notify(writer *subscriptionState, before map[uint64]*subs.Subscription) {
+func (g *groupWatches) notify(changes *subscriptionChanges, before map[uint64]*subs.Subscription) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for key := range writer.changedWorkers {
+	for _, key := range changes.workers {
 		for _, w := range g.byNumber[key.number].byWorker[key.name] {
 			w.notify(true)
 		}
 	}
-	for number := range writer.changed {
-		if writer.byNumber[number].ConcernsAllWorkers(before[number]) {
+	for number, s := range changes.byNumber {
+		if s.ConcernsAllWorkers(before[number]) {
 			g.byNumber[number].notifyAll(false)
 		}
 		for _, queue := range g.byNumber[number].queues {

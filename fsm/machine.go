@@ -20,9 +20,12 @@ import (
 
 // Config configures a Machine. Zero values select the documented defaults.
 type Config struct {
-	// CachedStreams limits the number of stream states in memory. Streams without appends use at most
-	// a quarter of it. Default 131072.
+	// CachedStreams limits the number of streams whose decoded state, links and producers are in memory. Streams without
+	// appends use at most a quarter of it. Default 65536.
 	CachedStreams int
+	// PackedStateBytes is the memory for the encoded states of further streams. Default 768 bytes for each of
+	// CachedStreams. Less than 512 KiB disables this cache.
+	PackedStateBytes int
 	// BackgroundCommits lets ApplyBatch return before a group of appends is in the database. The caller must
 	// then use WaitApplied before it reads, and must not change the data of the entries.
 	BackgroundCommits bool
@@ -78,7 +81,10 @@ var _ raft.BatchingFSM = (*Machine)(nil)
 // New returns a machine that uses engine. The caller closes engine.
 func New(engine *storage.Engine, cfg Config) (*Machine, error) {
 	if cfg.CachedStreams == 0 {
-		cfg.CachedStreams = 128 << 10
+		cfg.CachedStreams = 64 << 10
+	}
+	if cfg.PackedStateBytes == 0 {
+		cfg.PackedStateBytes = 768 * cfg.CachedStreams
 	}
 	if cfg.StreamCacheBytes == 0 {
 		cfg.StreamCacheBytes = 64 << 20
@@ -99,7 +105,7 @@ func New(engine *storage.Engine, cfg Config) (*Machine, error) {
 		engine:        engine,
 		subscriptions: newCommittedSubscriptions(),
 		dataReader: dataReader{
-			cache:  newStreamCache(engine, cfg.CachedStreams/idleShare, cfg.StreamCacheBytes),
+			cache:  newStreamCache(engine, cfg.CachedStreams/idleShare, cfg.PackedStateBytes, cfg.StreamCacheBytes),
 			chunks: newChunkCache(max(cfg.ChunkCacheBytes, 0)),
 		},
 		applied:     newAppliedIndex(engine.Globals().Applied),
@@ -122,7 +128,7 @@ func New(engine *storage.Engine, cfg Config) (*Machine, error) {
 
 // load begins a transaction on the current database.
 func (m *Machine) load(cachedStreams int) error {
-	t, err := newTransaction(m.engine.After(m.staged.writing.Wait), cachedStreams)
+	t, err := newTransaction(m.engine.After(m.staged.writing.Wait), m.cache, cachedStreams)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,9 @@ import (
 
 // FindID implements stream.IDView.
 func (t *transaction) FindID(key stream.IDKey) (stream.IDRecord, bool) {
+	if t.newIDs.lacks(key) {
+		return stream.IDRecord{}, false
+	}
 	r, ok := t.ids[key]
 	if !ok {
 		var err error
@@ -24,6 +27,7 @@ func (t *transaction) FindID(key stream.IDKey) (stream.IDRecord, bool) {
 func (t *transaction) changeIDs() {
 	for _, c := range t.change.IDs {
 		t.ids[c.Key] = c.Record
+		t.newIDs.add(c.Key, t.globals.LastAllocated)
 	}
 	for _, table := range t.change.DroppedIDs {
 		maps.DeleteFunc(t.ids, func(key stream.IDKey, _ stream.IDRecord) bool { return key.IDTable == table })

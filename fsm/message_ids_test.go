@@ -8,8 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"mainstem/fsm"
 	"mainstem/stream"
 )
 
@@ -162,7 +164,8 @@ func TestAPackedAppendLosesOnlyItsDuplicates(t *testing.T) {
 
 func TestReplicasAgreeOnIDsHoweverTheyGroupEntries(t *testing.T) {
 	batches, times := script(t, 1, 300)
-	single, grouped, g := newNode(t), newNode(t), rand.New(rand.NewPCG(1, 2))
+	single, g := newNode(t), rand.New(rand.NewPCG(1, 2))
+	grouped := openNode(t, vfs.NewMem(), fsm.Config{CachedStreams: 2}) // Its filter starts again after eight IDs.
 	var group []*raft.Log
 	var want []any
 	for i, batch := range batches {

@@ -205,8 +205,13 @@ func TestDeleteDuringReads(t *testing.T) {
 
 // Reads after a commit return its data, whatever the cache contains.
 func TestReadsAfterACommitAreNeverStale(t *testing.T) {
+	t.Run("from the database", func(t *testing.T) { checkReadsAreNeverStale(t, -1) })
+	t.Run("from packed states", func(t *testing.T) { checkReadsAreNeverStale(t, 1<<20) })
+}
+
+func checkReadsAreNeverStale(t *testing.T, packedBytes int) {
 	const streams = 200
-	n := openNode(t, vfs.NewMem(), fsm.Config{CachedStreams: 1}) // one stream per shard
+	n := openNode(t, vfs.NewMem(), fsm.Config{CachedStreams: 256, PackedStateBytes: packedBytes}) // one decoded state per shard
 	var acked [streams]atomic.Uint64
 	name := func(i int) stream.Name { return stream.Name(fmt.Sprintf("s%03d", i)) }
 	for i := range streams {

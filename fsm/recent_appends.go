@@ -88,11 +88,8 @@ func (t *transaction) recallOldest(r *recentAppends) bool {
 	return true
 }
 
-// CheckRecentAppends compares the appends that trims take from the memory with the stored records, and returns their number.
-func (m *Machine) CheckRecentAppends() (count int, err error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.staged.writing.Wait()
+// checkRecentAppends compares the appends that trims take from the memory with the stored records, and returns their number.
+func (m *Machine) checkRecentAppends() (count int, err error) {
 	for name, s := range m.txn.streams.byName {
 		r := s.recent
 		if r == nil || s.current == nil || s.current.Incarnation != r.Incarnation || s.current.SoftDeleted {

@@ -50,8 +50,8 @@ func TestRecentAppendsOmitLongStreamsAndRecordsWithReferences(t *testing.T) {
 		{[]stream.Command{plain}, 0},
 	} {
 		n.apply(step.entry...)
-		if got, err := n.CheckRecentAppends(); err != nil || got != step.want {
-			t.Fatalf("step %d: got %d appends, %v; want %d", i, got, err, step.want)
+		if got, err := n.CheckCaches(); err != nil || got.Appends != step.want {
+			t.Fatalf("step %d: got %d appends, %v; want %d", i, got.Appends, err, step.want)
 		}
 	}
 }
@@ -69,8 +69,8 @@ func TestRecentAppendsStayWithinTheirShareOfTheCache(t *testing.T) {
 				n.must(add(s.Name, "x"))
 			}
 		}
-		if count, err := n.CheckRecentAppends(); err != nil || count < streams || count > 9*streams {
-			t.Fatalf("round %d: got %d appends, %v; want 1 to 9 for each stream", round, count, err)
+		if got, err := n.CheckCaches(); err != nil || got.Appends < streams || got.Appends > 9*streams {
+			t.Fatalf("round %d: got %d appends, %v; want 1 to 9 for each stream", round, got.Appends, err)
 		}
 	}
 }
@@ -101,8 +101,8 @@ func TestRecentAppendsChangeNoResult(t *testing.T) {
 			}
 			for _, n := range replicas {
 				got := n.ApplyBatch(logs)
-				count, err := n.CheckRecentAppends()
-				if recalled += count; err != nil || !reflect.DeepEqual(got, want) || n.checksum() != cold.checksum() {
+				checked, err := n.CheckCaches()
+				if recalled += checked.Appends; err != nil || !reflect.DeepEqual(got, want) || n.checksum() != cold.checksum() {
 					t.Fatalf("seed %d, entry %d: the replicas differ (%v): got %+v, want %+v", seed, cold.index, err, got, want)
 				}
 			}

@@ -147,5 +147,5 @@ func (m *Machine) ReleaseCaches() {
 	defer m.mu.Unlock()
 	m.staged.writing.Wait()
 	streams := m.txn.streams
-	*streams = *newWriterCache(streams.engine, streams.max)
+	*streams = *newWriterCache(streams.engine, m.cache, streams.max)
 }

@@ -14,6 +14,9 @@ const cacheShards = 64
 
 // streamCache contains what readers see: committed states of streams, and the newest data of
 // watched streams. Other states are read from the database.
+//
+// The writer takes the states that it lacks from here too, so a cached state must never be older than the last
+// publication. A shard that is full moves its states to packedStates. Where both have a stream, the shard's state is newer.
 type streamCache struct {
 	engine  *storage.Engine
 	slots   slots // for reads of states and data from the database
@@ -21,11 +24,14 @@ type streamCache struct {
 	watched atomic.Int64 // number of watched streams; if it is 0, a commit does no extra work
 	shards  [cacheShards]cacheShard
 	probes  probeCache
+
+	packedBytes int
 }
 
 type cacheShard struct {
 	mu           sync.RWMutex
 	states       map[stream.Name]*stream.State
+	packed       *packedStates // shared by all shards
 	watched      map[stream.Name]*watchedStream
 	recent       list.List // of *watchedStream with blocks; the longest unchanged one is first
 	cost         int64     // memory of all blocks
@@ -49,14 +55,15 @@ type publishedStream struct {
 	changed <-chan struct{}
 }
 
-func newStreamCache(engine *storage.Engine, states int, dataBytes int64) *streamCache {
-	c := &streamCache{engine: engine, slots: make(slots, readSlotsMax), seed: maphash.MakeSeed()}
+func newStreamCache(engine *storage.Engine, states, packedBytes int, dataBytes int64) *streamCache {
+	c := &streamCache{engine: engine, slots: make(slots, readSlotsMax), seed: maphash.MakeSeed(), packedBytes: packedBytes}
 	c.probes.streams.BytesMax = probeCacheBytes
+	packed := &packedStates{bytesMax: packedBytes}
 	for i := range c.shards {
 		s := &c.shards[i]
-		s.states = map[stream.Name]*stream.State{}
+		s.states, s.packed = map[stream.Name]*stream.State{}, packed
 		s.watched = map[stream.Name]*watchedStream{}
-		s.statesMax, s.costMax = states/cacheShards+1, dataBytes/cacheShards
+		s.statesMax, s.costMax = states/cacheShards, dataBytes/cacheShards
 	}
 	return c
 }
@@ -78,14 +85,36 @@ func (c *streamCache) lookup(name stream.Name) (v publishedStream, err error) {
 	s := c.shard(name)
 	s.mu.RLock()
 	v, found := s.lookup(name)
+	if !found {
+		v.state = s.packed.get(name)
+	}
 	publications := s.publications
 	s.mu.RUnlock()
+	if v.state == nil {
+		v.state, err = c.storedState(name)
+	}
+	if v.state == nil {
+		return v, err
+	}
 	if !found {
-		v.state, err = c.load(s, name, publications)
-	} else if len(v.state.Inherited) > 0 { // An erase does not update the cached states of forks.
+		s.storeLoaded(name, v.state, publications)
+	}
+	if !found || len(v.state.Inherited) > 0 { // An erase does not update the cached states of forks.
 		v.state = v.state.SkipErased(c.engine.ErasedTo)
 	}
-	return v, err
+	return v, nil
+}
+
+// cachedState returns the committed state of a stream if it is in memory, and otherwise nil. The caller applies
+// State.SkipErased.
+func (c *streamCache) cachedState(name stream.Name) *stream.State {
+	s := c.shard(name)
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if state := s.states[name]; state != nil {
+		return state
+	}
+	return s.packed.get(name)
 }
 
 // lookup returns what the cache contains of a stream. found is false if the state must be read from
@@ -101,19 +130,13 @@ func (s *cacheShard) lookup(name stream.Name) (v publishedStream, found bool) {
 	return v, found
 }
 
-// load reads a state from the database. It caches the state, unless the shard has published changes
-// since the caller read its number of publications.
-func (c *streamCache) load(s *cacheShard, name stream.Name, publications uint64) (*stream.State, error) {
-	state, err := c.storedState(name)
-	if err != nil || state == nil {
-		return nil, err
-	}
+// storeLoaded caches a state, unless the shard has published changes since the caller read its number of publications.
+func (s *cacheShard) storeLoaded(name stream.Name, state *stream.State, publications uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.publications == publications { // otherwise the state can be outdated
 		s.store(name, state)
 	}
-	return state, nil
 }
 
 // storedState reads a state from the database.
@@ -123,9 +146,15 @@ func (c *streamCache) storedState(name stream.Name) (*stream.State, error) {
 	return c.engine.Stream(name)
 }
 
+// store caches a state, or removes the stream if state is nil. The caller holds the lock.
 func (s *cacheShard) store(name stream.Name, state *stream.State) {
-	if len(s.states) >= s.statesMax+len(s.watched) {
+	if state == nil {
+		delete(s.states, name)
+		s.packed.remove(name)
+		return
+	}
+	if s.states[name] = state; len(s.states) > s.statesMax+len(s.watched) {
+		s.packed.putAll(s.states)
 		clear(s.states)
 	}
-	s.states[name] = state
 }

@@ -233,7 +233,7 @@ func TestStreamCacheIsLimited(t *testing.T) {
 	tiers.Require(t, tiers.CI)
 	const bytes = cacheShards * 20_000
 	r := newReplica(t)
-	r.machine.cache = newStreamCache(r.engine, 100, bytes)
+	r.machine.cache = newStreamCache(r.engine, 100, 0, bytes)
 	cache := r.machine.cache
 	names := make([]stream.Name, 300)
 	for i := range names {

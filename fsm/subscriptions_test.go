@@ -236,10 +236,12 @@ func TestSubscriptionsDoNotDependOnCommitGrouping(t *testing.T) {
 			t.Fatalf("seed %d: %d times pending, %d commands accepted, %d entries during a pass; the test needs more",
 				seed, pending, accepted, passes)
 		}
-		for variant := range uint64(4) {
+		for variant := range uint64(5) {
 			fs, cfg := vfs.NewMem(), fsm.Config{}
 			if variant == 1 {
 				cfg.CachedStreams = 1
+			} else if variant == 4 {
+				cfg.CachedStreams, cfg.PackedStateBytes = 1, 1<<20
 			}
 			other := openNode(t, fs, cfg)
 			h := rand.New(rand.NewPCG(seed, variant))

@@ -45,6 +45,7 @@ type transaction struct {
 	producers      map[producerKey]pendingProducer
 	temporaries    temporaries
 	ids            map[stream.IDKey]stream.IDRecord
+	newIDs         newStreamIDs
 	group          group // commands since the last commit
 
 	records        []pendingRecord // records of the current entry
@@ -99,7 +100,7 @@ func (r *pendingRecord) bytes() (n int) {
 	return n
 }
 
-func newTransaction(engine *storage.Engine, cachedStreams int) (*transaction, error) {
+func newTransaction(engine *storage.Engine, committed *streamCache, cachedStreams int) (*transaction, error) {
 	sessions, err := loadSessions(engine)
 	if err != nil {
 		return nil, fmt.Errorf("load sessions: %w", err)
@@ -110,7 +111,7 @@ func newTransaction(engine *storage.Engine, cachedStreams int) (*transaction, er
 		batch:       engine.NewBatch(),
 		globals:     engine.Globals(),
 		sessions:    sessions,
-		streams:     newWriterCache(engine, cachedStreams),
+		streams:     newWriterCache(engine, committed, cachedStreams),
 		producers:   map[producerKey]pendingProducer{},
 		temporaries: temporaries{cached: map[string]*temporary{}},
 		ids:         map[stream.IDKey]stream.IDRecord{},
@@ -120,6 +121,7 @@ func newTransaction(engine *storage.Engine, cachedStreams int) (*transaction, er
 		unboundedForks: map[uint64]bool{},
 	}
 	t.tier.batch = t.batch
+	t.newIDs = filterNewIDs(filteredIDsPerStream*cachedStreams, t.globals.LastAllocated)
 	t.usage = usage{engine: engine, globals: &t.globals, producers: map[uint64]stream.Usage{}}
 	if t.tier.state, err = engine.Tier().State(); err != nil {
 		return nil, err
@@ -464,7 +466,6 @@ func (t *transaction) stage() []committedStream {
 		changed = append(changed, committedStream{s.name, s.current, s.growth})
 		s.growth = growth{}
 	}
-	t.dirty = t.dirty[:0]
 	for key, p := range t.producers {
 		if p.isDropped {
 			t.batch.DeleteProducer(key.incarnation, key.id)
@@ -482,6 +483,10 @@ func (t *transaction) stage() []committedStream {
 	t.stageBlocks()
 	t.subscriptions.stage(t.batch)
 	t.streams.evict()
+	if slices.ContainsFunc(t.dirty, func(s *cachedStream) bool { return s.isEvicted }) {
+		t.group.isAwaited = true // Until its publication, the committed state of that stream is outdated.
+	}
+	t.dirty = t.dirty[:0]
 	return changed
 }
 

@@ -205,11 +205,7 @@ func (c *streamCache) publish(streams []committedStream, records []pendingRecord
 		s := c.shard(committed.name)
 		s.mu.Lock()
 		s.publications++
-		if committed.state != nil {
-			s.store(committed.name, committed.state)
-		} else {
-			delete(s.states, committed.name)
-		}
+		s.store(committed.name, committed.state)
 		var changed notification
 		if w := s.watched[committed.name]; w != nil {
 			changed = c.update(s, w, committed.state, added)
@@ -223,11 +219,12 @@ func (c *streamCache) publish(streams []committedStream, records []pendingRecord
 // reset removes all cached data after the database was replaced, and notifies all watchers.
 func (c *streamCache) reset() {
 	c.probes.clear()
+	packed := &packedStates{bytesMax: c.packedBytes}
 	for i := range c.shards {
 		s := &c.shards[i]
 		s.mu.Lock()
 		s.publications++
-		s.states = map[stream.Name]*stream.State{} // clear would keep the memory
+		s.states, s.packed = map[stream.Name]*stream.State{}, packed // clear would keep the memory
 		var changes []notification
 		for _, w := range s.watched {
 			s.dropBlocks(w)

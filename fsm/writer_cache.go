@@ -22,6 +22,7 @@ type cachedStream struct {
 	links          *linkCache    // links of subscriptions; nil until they are needed
 	recent         *recentAppends
 
+	isEvicted bool
 	written   bool                    // had an append since it entered its queue in the cache
 	producers []stream.ProducerChange // the last new ones among those that appended, with their current states
 }
@@ -78,6 +79,7 @@ func (s *cachedStream) putProducer(c stream.ProducerChange) {
 // streams that are only created or read thus use little memory, and do not replace the active ones.
 type writerCache struct {
 	engine       *storage.Engine
+	committed    *streamCache
 	max          int // of both queues together
 	byName       map[stream.Name]*cachedStream
 	idle, active []*cachedStream // oldest first
@@ -87,8 +89,8 @@ type writerCache struct {
 	recentAppends int // the room that all streams use for them
 }
 
-func newWriterCache(engine *storage.Engine, max int) *writerCache {
-	return &writerCache{engine: engine, max: max, byName: map[stream.Name]*cachedStream{}}
+func newWriterCache(engine *storage.Engine, committed *streamCache, max int) *writerCache {
+	return &writerCache{engine: engine, committed: committed, max: max, byName: map[stream.Name]*cachedStream{}}
 }
 
 func (c *writerCache) get(name stream.Name) *cachedStream {
@@ -97,7 +99,7 @@ func (c *writerCache) get(name stream.Name) *cachedStream {
 		s = c.byName[name]
 	}
 	if s == nil {
-		s = &cachedStream{name: name, current: loadState(c.engine, name), erases: c.erases}
+		s = &cachedStream{name: name, current: c.load(name), erases: c.erases}
 		s.indexed = indexEntriesOf(s.current)
 		c.byName[name], c.idle = s, append(c.idle, s)
 	}
@@ -130,13 +132,18 @@ func (c *writerCache) shorten(queue *[]*cachedStream, length int) {
 		} else {
 			c.forgetAppends(s)
 			delete(c.byName, s.name)
+			s.isEvicted = true
 		}
 	}
 }
 
-// loadState reads a stream from the database.
-func loadState(engine *storage.Engine, name stream.Name) *stream.State {
-	s, err := engine.Stream(name)
+// load returns the committed state of a stream. It need not wait for a commit in the background, because the streams
+// of such a commit are still in this cache; see transaction.stage.
+func (c *writerCache) load(name stream.Name) *stream.State {
+	if s := c.committed.cachedState(name); s != nil {
+		return s.SkipErased(c.engine.ErasedTo)
+	}
+	s, err := c.engine.Stream(name)
 	must(err)
 	return s
 }

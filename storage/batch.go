@@ -30,6 +30,7 @@ type Batch struct {
 
 	references batchReferences
 	tails      []tailChange
+	names      []uint64        // hashes; see nameFilter
 	erased     []uint64        // incarnations; see PutErased
 	unmarked   map[uint64]bool // incarnations; see erasures.dropped
 	late       lateNotes
@@ -41,6 +42,7 @@ func (e *Engine) NewBatch() *Batch { return &Batch{engine: e} }
 // PutStream sets the encoded state of a stream.
 func (b *Batch) PutStream(name stream.Name, encoded []byte) {
 	b.put(appendStreamKey(b.key[:0], name), encoded)
+	b.names = append(b.names, hashName(name))
 }
 
 // DeleteStream removes the state of a stream. DropIncarnation removes its data.
@@ -89,7 +91,7 @@ func (b *Batch) Reset() {
 	}
 	b.records, b.producers, b.numbers = b.records[:0], b.producers[:0], nil
 	clear(b.tails) // An erase must leave no names in the memory.
-	b.tails = b.tails[:0]
+	b.tails, b.names = b.tails[:0], b.names[:0]
 	b.references, b.erased, b.unmarked, b.late = batchReferences{}, nil, nil, lateNotes{}
 }
 
@@ -179,6 +181,9 @@ func (e *Engine) Commit(b *Batch, g Globals) error {
 		if err := b.target.erases.add(b.erased, b.late); err != nil { // An erase must also work with a full disk.
 			e.cfg.Log.Warn("erased data can stay on the disk if the node stops before it has removed it", "err", err)
 		}
+	}
+	if len(b.names) > 0 {
+		b.target.names.add(b.target.db, b.names, int(e.cfg.CacheBytes/cacheBytesPerName))
 	}
 	if g.notesTails() {
 		b.target.tails.commit(b.inner, b.tails, &g, int(e.cfg.CacheBytes/cacheBytesPerTail))

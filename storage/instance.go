@@ -32,6 +32,7 @@ type instance struct {
 	manifests manifests
 	segments  keptSegments
 	tails     activeTails
+	names     nameFilter
 	iterators iteratorPool
 
 	isDiscarded bool // an empty instance that nothing may read; see Engine.Discard

@@ -36,6 +36,19 @@ func (e *Engine) FindID(key stream.IDKey) (r stream.IDRecord, ok bool, err error
 	return r, ok, wrapError("read a message ID", e.cfg.Dir, err)
 }
 
+// EachID calls fn with the key of every stored message ID, until fn returns an error.
+func (e *Engine) EachID(fn func(stream.IDKey) error) error {
+	return e.each("read message IDs", keyAfter([]byte{prefixMessageID}), []byte{prefixMessageID + 1}, func(stored, _ []byte) (bool, error) {
+		var key stream.IDKey
+		numbers := stored[1:max(len(stored)-len(key.Digest), 1)]
+		if err := parseNumbers(numbers, &key.Incarnation, &key.From); err != nil {
+			return false, err
+		}
+		key.Digest = stream.IDDigest(stored[1+len(numbers):])
+		return true, fn(key)
+	})
+}
+
 func appendIDTable(b []byte, t stream.IDTable) []byte {
 	return appendNumbers(append(b, prefixMessageID), t.Incarnation, t.From)
 }

@@ -19,6 +19,9 @@ import (
 
 // Stream returns the state of a stream, or nil if it does not exist. The caller may keep it.
 func (e *Engine) Stream(name stream.Name) (s *stream.State, err error) {
+	if e.isUnusedName(name) {
+		return nil, nil
+	}
 	err = e.lookUp([]byte{prefixData}, []byte{prefixStream + 1}, func(it *pebble.Iterator) error {
 		s, err = e.readState(it, name)
 		return err

@@ -26,6 +26,7 @@ func (b *Batch) PutLink(name stream.Name, number uint64, encoded []byte, isNew b
 	b.put(appendLinkKey(b.key[:0], name, number), encoded)
 	if isNew {
 		b.put(appendLinkedKey(b.key[:0], number, name))
+		b.names = append(b.names, hashName(name))
 	}
 }
 
@@ -95,6 +96,9 @@ func (e *Engine) EachFeed(fn func(name stream.Name, encoded []byte) error) error
 // LinksOf calls fn with the links of a stream to subscriptions above a number, in ascending order,
 // until fn returns false. fn must not retain encoded.
 func (e *Engine) LinksOf(name stream.Name, above uint64, fn func(number uint64, encoded []byte) (bool, error)) error {
+	if e.isUnusedName(name) {
+		return nil
+	}
 	prefix := len(appendLinkPrefix(nil, name))
 	lower, upper := keyAfter(appendLinkKey(nil, name, above)), successor(appendLinkPrefix(nil, name))
 	return e.lookUpEach("read links of "+string(name), lower, upper, func(key, v []byte) (bool, error) {
@@ -107,6 +111,9 @@ func (e *Engine) LinksOf(name stream.Name, above uint64, fn func(number uint64, 
 
 // LinksAmong is LinksOf for the subscriptions with some numbers. It uses exact keys, so Bloom filters rule out most tables.
 func (e *Engine) LinksAmong(name stream.Name, numbers []uint64, fn func(number uint64, encoded []byte) error) error {
+	if e.isUnusedName(name) {
+		return nil
+	}
 	err := e.lookUp([]byte{prefixLink}, []byte{prefixLink + 1}, func(it *pebble.Iterator) (err error) {
 		for i := 0; i < len(numbers) && err == nil; i++ {
 			if it.SeekPrefixGE(appendLinkKey(nil, name, numbers[i])) {

@@ -29,7 +29,7 @@ import (
 const (
 	// tailIdle is the time of the log without an append after which a stream is no longer active.
 	tailIdle stream.Time = 10_000
-	// cacheBytesPerTail gives at least as many active streams as the cache of the state machine has.
+	// cacheBytesPerTail gives twice as many active streams as the writer of the state machine caches.
 	cacheBytesPerTail = 512
 	// idleChecksMin is the number of active streams that a commit can check, beside one for each of its changes.
 	idleChecksMin = 64

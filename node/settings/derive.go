@@ -17,8 +17,8 @@ const memTableBytesMax = 1 << 30
 // smallCacheBytesMax is twice the size of two memtables, which have 16 MiB at most unless the budget is very large.
 const smallCacheBytesMax = 64 << 20
 
-// budgetPerCachedStream gives 131,072 cached streams with the default of storage.memory_bytes.
-const budgetPerCachedStream = 2560
+// budgetPerCachedStream gives 65,536 cached streams with the default of storage.memory_bytes.
+const budgetPerCachedStream = 5120
 
 // Defaults for a node in memory. The limits of streams are those of durable-streams-server. The
 // node keeps few log entries, because it has no followers.

@@ -61,8 +61,8 @@ func storageSettings(c *Config) []setting {
 		{key: "storage.memory_bytes", flag: "memory-bytes", def: "320MiB",
 			value: size(&c.Storage.memoryBytes, 1<<20, 1<<40),
 			usage: "Memory for stream data: one fifth for blocks from disk, two fifths for new writes, one fifth for " +
-				"live reads, and one fifth for catch-up reads. For each 2,560 bytes, the node also caches the state of one " +
-				"active stream, and 128 bytes of append times for trims. " +
+				"live reads, and one fifth for catch-up reads. In addition, a node with many streams uses about " +
+				"a third as much for their states, which holds about 400,000 streams with the default. " +
 				"These are limits: the node takes only what its load needs. In a container or on a machine " +
 				"with less than 1GiB, the default is 5/16 of its memory."},
 		{key: "storage.cache_bytes", flag: "cache-bytes",

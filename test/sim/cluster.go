@@ -33,7 +33,7 @@ type Options struct {
 	IsStopped bool // New starts no node, so that a test can prepare their directories.
 
 	// ChecksTails compares the tail notes with the records at each start, and after each received snapshot. Before
-	// each own snapshot, it does the same for the appends that trims take from the memory.
+	// each own snapshot, it does the same for the caches and filters of the state machine.
 	ChecksTails bool
 	// With DeleteRetention, state streams are compacted without a minimum age.
 	DeleteRetention time.Duration
@@ -66,7 +66,8 @@ type Cluster struct {
 	opts           Options
 	gossip         *clustertest.Gossip
 	restored       atomic.Int64 // number of databases that were replaced by a snapshot
-	checkedAppends atomic.Int64 // see parts.checkAppends
+	checkedAppends atomic.Int64 // see parts.checkCaches
+	checkedStates  atomic.Int64
 	disks          map[string]*disk
 	clocks         map[string]*Clock
 	moved          map[string]string   // peer addresses that differ from the default, by ID

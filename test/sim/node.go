@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"runtime"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -121,6 +122,9 @@ func (p parts) config(n *Node) node.Config {
 			Interceptor: interceptor{parts: p, node: n},
 		},
 	}
+	if p.opts.ChecksTails && strings.HasSuffix(p.id, "2") { // This replica's decisions use packed states, and a filter that fills up.
+		cfg.Machine = fsm.Config{CachedStreams: 4, PackedStateBytes: 512 << 10}
+	}
 	if p.opts.Cluster != nil {
 		p.opts.Cluster(&cfg.Cluster)
 	}
@@ -157,7 +161,7 @@ func (i interceptor) Stores(s cluster.Stores) cluster.Stores {
 
 func (i interceptor) Machine(m cluster.Machine) cluster.Machine {
 	machine := m.(*fsm.Machine)
-	m = countingMachine{m, i.restored, i.node, func() { i.checkAppends(machine) }}
+	m = countingMachine{m, i.restored, i.node, func() { i.checkCaches(machine) }}
 	if i.opts.Machine != nil {
 		m = i.opts.Machine(i.node, m)
 	}
@@ -235,14 +239,14 @@ func (n *Node) beginRequest() bool {
 // countingMachine counts the restored snapshots, and checks what the machine caches.
 type countingMachine struct {
 	cluster.Machine
-	restored     *atomic.Int64
-	node         *Node
-	checkAppends func()
+	restored    *atomic.Int64
+	node        *Node
+	checkCaches func()
 }
 
 // Snapshot implements raft.FSM.
 func (w countingMachine) Snapshot() (raft.FSMSnapshot, error) {
-	w.checkAppends()
+	w.checkCaches()
 	return w.Machine.Snapshot()
 }
 

@@ -59,8 +59,8 @@ func scenario(t *testing.T, seed uint64, duration time.Duration, change func(*Op
 		maps.Copy(faults, finishGroup(group, h))
 		RunTrials(c, h, seed)
 		faults["snapshots restored"] = int(c.restored.Load())
-		if opts.ChecksTails && c.checkedAppends.Load() == 0 {
-			h.Errorf("no cached append was compared with its record")
+		if opts.ChecksTails && (c.checkedAppends.Load() == 0 || c.checkedStates.Load() == 0) {
+			h.Errorf("no cached append or state was compared with the database")
 		}
 		if opts.Tier != nil {
 			maps.Copy(faults, store.faultCounts())

@@ -51,13 +51,14 @@ func (p parts) checkTails(e *storage.Engine, when string) {
 	}
 }
 
-// checkAppends is checkTails for the appends that trims take from the memory.
-func (p parts) checkAppends(m *fsm.Machine) {
+// checkCaches is checkTails for the caches and filters of the state machine.
+func (p parts) checkCaches(m *fsm.Machine) {
 	if !p.opts.ChecksTails {
 		return
 	}
-	count, err := m.CheckRecentAppends()
-	if p.checkedAppends.Add(int64(count)); err != nil {
+	checked, err := m.CheckCaches()
+	p.checkedStates.Add(int64(checked.States))
+	if p.checkedAppends.Add(int64(checked.Appends)); err != nil {
 		p.fatal(err)
 	}
 }
