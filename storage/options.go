@@ -15,7 +15,10 @@ import (
 )
 
 const (
-	blockBytes = 32 << 10 // large, because catch-up reads are long
+	// blockBytes is what a read of one small append loads and decompresses. Larger blocks would favour long reads.
+	blockBytes = 8 << 10
+	// indexBlockBytes keeps the index of most tables in one block. A second level would cost each lookup another one.
+	indexBlockBytes = 64 << 10
 	// blockFillMin is the percentage of blockBytes from which a block ends before a value that does not fit.
 	// A read of a small value thus rarely loads a large append of another stream.
 	blockFillMin    = 1
@@ -89,6 +92,7 @@ func (e *Engine) options() *pebble.Options {
 	o.BlockPropertyCollectors = append(o.BlockPropertyCollectors, newReplacedCollector)
 	for i := range o.Levels {
 		o.Levels[i].BlockSize, o.Levels[i].BlockSizeThreshold = blockBytes, blockFillMin
+		o.Levels[i].IndexBlockSize = indexBlockBytes
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(bloomBitsPerKey)
 	}
 	return o
