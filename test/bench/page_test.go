@@ -127,7 +127,7 @@ func (p page) isComplete() bool {
 	return true
 }
 
-// headlines are the lines of the table in the README.
+// headlines are the lines of the table in the README. Their loads use the client libraries, as users do.
 var headlines = []struct {
 	load, row string
 	value     int // index in the values of the row
@@ -137,15 +137,8 @@ var headlines = []struct {
 	{"the pipeline with a 2 ms fsync and 64 writers", withSlowFsync, 0, []string{natsUndelayed}},
 	{"the pipeline with a stream per order", streamPerOrder, 0, []string{natsUndelayed}},
 	{"appends to 10,000 streams", "appends to 10,000 streams", 0, []string{natsUndelayed}},
-	{"appends to 100,000 streams", "appends to 100,000 streams", 0, []string{natsUndelayed}},
-	{"4 KiB, 256 streams at a size limit", "4 KiB, 256 streams at a size limit", 0, []string{natsUndelayed}},
-	{"three nodes, 1 writer", "replicated, 1 writer", 0, []string{natsDurable, etcd}},
-	{"three nodes, 256 writers", "replicated, 256 writers", 0, []string{natsDurable, natsDurableSharded, etcd}},
-	{"three nodes, median latency to a live reader", "replicated, live readers", 1, []string{natsDurable, etcd}},
-	{"three nodes, a consumer of one stream", "backlog of 100,000 messages in one stream", 0, []string{natsDurable}},
 	{"three nodes, a consumer of 10,000 streams with 10 messages each", "backlog of 10 messages in each of 10,000 streams", 0,
 		[]string{natsDurable}},
-	{"the same with one message each", "backlog of one message in each of 10,000 streams", 0, []string{natsDurable}},
 	{"three nodes, median latency to a consumer", "light load of 3 messages/s", 0, []string{natsDurable}},
 }
 
