@@ -4,6 +4,7 @@ import (
 	"crypto/ed25519"
 	"crypto/x509"
 	"encoding/pem"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -63,6 +64,22 @@ func TestAuthCheckExplainsTokens(t *testing.T) {
 	}
 }
 
+func TestAuthCheckShowsTheGrantsAndRatesOfANewKey(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "keys.toml")
+	key := addKey(t, file, "--name=device", "--grant=append-only,create=d/readings,d/a=b", "--grant=read=d/**",
+		"--requests-per-second=100", "--bytes-per-second=64KiB", "--expires=2100-01-01")
+	_, base := dev(t, "--storage-mode=memory", "--auth-keys="+file)
+	for name, want := range map[string]string{
+		"d/readings": `2100-01-01T00:00:00Z\nmay +append, create: d/readings d/a=b\nmay +read: d/\*\*\nstream +read, append, create: `,
+		"d/commands": `(?s)stream +read: .*requests per second: 100 \(set by its key.*bytes per second: 64.* ?KiB \(set by its key`,
+	} {
+		out, errOut, code := runWith(t, nil, "auth", "check", key, "--url", base, "--stream", name)
+		if code != 0 || !regexp.MustCompile(want).MatchString(out) {
+			t.Errorf("%s: got exit code %d and\n%s%s\nwant %s", name, code, out, errOut, want)
+		}
+	}
+}
+
 func TestAuthCommandsCheckTheirInput(t *testing.T) {
 	inDirWithKeys(t)
 	const newKey, token, config = "auth new-key --name=a --scopes=read ", "auth token --key=private.pem ", "config check --data-dir=d --config=grants.toml "
@@ -75,6 +92,12 @@ func TestAuthCommandsCheckTheirInput(t *testing.T) {
 		newKey + "--expires=2001-01-01":                {1, "not in the future"},
 		newKey + "--expires=01/02/2100":                {1, "such as 15m or 90d"},
 		newKey + "--expires=":                          {1, "--expires"},
+		newKey + "--grant=append=a":                    {1, "replaces --scopes"},
+		newKey + "--requests-per-second=0":             {1, "not between 1"},
+		newKey + "--bytes-per-second=much":             {1, "is not a size"},
+		"auth new-key --name=a --grant=read":           {1, "SCOPES=PATTERNS"},
+		"auth new-key --name=a --grant=admin=a":        {1, "no pattern can limit"},
+		"auth new-key --name=a --grant=read=/a":        {0, "warning:"},
 		token:                                          {1, "would permit nothing"},
 		token + "--sub=a --scopes=read":                {1, "without --streams"},
 		token + "--streams=a --scopes=write":           {1, "is unknown"},

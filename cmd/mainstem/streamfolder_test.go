@@ -100,3 +100,32 @@ func TestFolderCommandsAddUpPages(t *testing.T) {
 		t.Errorf("the deletion prints %q", notes)
 	}
 }
+
+func TestListingsSortBySize(t *testing.T) {
+	_, base := dev(t)
+	for name, size := range map[string]int{"u/a/1": 1, "u/b/1": 5, "u/b/2": 5, "u/c/1": 7, "u/d/1": 2, "v/1": 9} {
+		must(t, base, "", "", "create", name, strings.Repeat("x", size))
+	}
+	for args, want := range map[string]string{
+		"list u/ --largest 3":   "NAME u/c/1 u/b/1 u/b/2",
+		"list u/b/ --largest 9": "NAME u/b/1 u/b/2",
+		"list none --largest 1": "",
+		"du u/ --largest 3":     "FOLDER u/b/ u/c/ u/d/ total",
+	} {
+		var names []string
+		for line := range strings.Lines(must(t, base, "", "", strings.Fields(args)...)) {
+			names = append(names, strings.Fields(line)[0])
+		}
+		if got := strings.Join(names, " "); got != want {
+			t.Errorf("%s: got %s, want %s", args, got, want)
+		}
+	}
+	got := must(t, base, "", "", "du", "u/", "--largest=1", "--json")
+	if strings.Count(got, "\n") != 2 || !strings.Contains(got, `"u/b/","streams":2,"size_bytes":10`) ||
+		!strings.Contains(got, `"u/","streams":5,"size_bytes":20`) {
+		t.Errorf("got %s, want the largest folder and the total of all", got)
+	}
+	if _, notes, code := ofStreams(t, base, "", "list", "--largest=0"); code == 0 || !strings.Contains(notes, "positive number") {
+		t.Errorf("got exit code %d and %q, want a refusal of 0", code, notes)
+	}
+}

@@ -17,7 +17,7 @@ const (
 	progressLineInterval = 5 * time.Second
 )
 
-// progress shows the number of transferred bytes. The zero value shows nothing.
+// progress shows the number of transferred bytes, or of streams. The zero value shows nothing.
 type progress struct {
 	bar  *progressbar.ProgressBar
 	line func(at int64)
@@ -25,14 +25,23 @@ type progress struct {
 
 // newProgress starts at the position at of total bytes. A negative total is unknown. Without a terminal, it shows nothing.
 func newProgress(to io.Writer, quiet bool, total, at int64) progress {
+	return newBar(to, quiet, total, at, progressbar.OptionShowBytes(true))
+}
+
+// newStreamsProgress counts the streams that a walk through a listing has seen.
+func newStreamsProgress(to io.Writer, quiet bool) progress {
+	return newBar(to, quiet, -1, 0, progressbar.OptionShowCount(), progressbar.OptionSetDescription("scanning streams"))
+}
+
+func newBar(to io.Writer, quiet bool, total, at int64, options ...progressbar.Option) progress {
 	if quiet || !isTerminal(to) {
 		return progress{}
 	}
-	p := progress{bar: progressbar.NewOptions64(total,
-		progressbar.OptionSetWriter(to), progressbar.OptionShowBytes(true), progressbar.OptionSetPredictTime(true),
+	p := progress{bar: progressbar.NewOptions64(total, append(options,
+		progressbar.OptionSetWriter(to), progressbar.OptionSetPredictTime(true),
 		progressbar.OptionThrottle(progressInterval), progressbar.OptionClearOnFinish(),
 		// With another interval, the library starts a goroutine that has a data race with Set64.
-		progressbar.OptionSetSpinnerChangeInterval(0))}
+		progressbar.OptionSetSpinnerChangeInterval(0))...)}
 	p.set(at)
 	return p
 }

@@ -13,23 +13,26 @@ import (
 )
 
 func (s *streamCommands) duCommand() *cobra.Command {
-	return &cobra.Command{
+	top := largest[client.Usage]{size: func(u client.Usage) uint64 { return u.SizeBytes + u.KeptBytes }}
+	cmd := &cobra.Command{
 		Use:   "du [PREFIX]",
 		Short: "Show stream count, size and last write per folder (Mainstem only)",
 		Long: "Show the stream count, size and last write for each folder directly under PREFIX, followed by the total " +
 			"of all streams with that prefix. Only streams that you can read are counted. Shared data counts once per " +
 			"fork, so sizes differ from disk usage. Folders with a quota also show their quota usage, which includes " +
 			"stream metadata.",
-		Example:    "  mainstem stream du users/",
+		Example:    "  mainstem stream du users/\n  mainstem stream du users/ --largest 10",
 		SuggestFor: []string{"usage", "size"},
 		Args:       argCount(0, 1),
 		RunE: s.withStaleReads(func(ctx context.Context, c *client.Client, args []string) error {
-			return s.du(ctx, c, strings.Join(args, ""))
+			return s.du(ctx, c, strings.Join(args, ""), &top)
 		}),
 	}
+	top.addFlag(cmd.Flags(), "sort by size, including data kept for forks, and print only the `N` largest folders; the total covers all folders")
+	return cmd
 }
 
-func (s *streamCommands) du(ctx context.Context, c *client.Client, prefix string) error {
+func (s *streamCommands) du(ctx context.Context, c *client.Client, prefix string, top *largest[client.Usage]) error {
 	table, rows := newTable(withColours(s.out, s.environ, tableHeader())), 0
 	printRow := func(u client.Usage, label string) error {
 		if s.json {
@@ -53,7 +56,7 @@ func (s *streamCommands) du(ctx context.Context, c *client.Client, prefix string
 		}
 		return err
 	}
-	total, err := c.Usage(ctx, prefix, func(u client.Usage) error { return printRow(u, "") })
+	total, err := s.eachFolder(ctx, c, prefix, top, func(u client.Usage) error { return printRow(u, "") })
 	if err == nil {
 		err = printRow(total, "total")
 	}
@@ -61,6 +64,29 @@ func (s *streamCommands) du(ctx context.Context, c *client.Client, prefix string
 		return err
 	}
 	return table.Flush()
+}
+
+// eachFolder is Client.Usage. With --largest, it visits only the largest folders, after it has seen all of them.
+func (s *streamCommands) eachFolder(
+	ctx context.Context, c *client.Client, prefix string, top *largest[client.Usage], visit func(client.Usage) error,
+) (client.Usage, error) {
+	if top.n == 0 {
+		return c.Usage(ctx, prefix, visit)
+	}
+	bar, seen := newStreamsProgress(s.progress, s.quiet), int64(0)
+	total, err := c.Usage(ctx, prefix, func(u client.Usage) error {
+		top.add(u)
+		seen += int64(u.Streams)
+		bar.set(seen)
+		return nil
+	})
+	bar.end()
+	for _, u := range top.sorted() {
+		if err == nil {
+			err = visit(u)
+		}
+	}
+	return total, err
 }
 
 // formatQuota returns the last cell of a row. It has no heading, because most rows have none.

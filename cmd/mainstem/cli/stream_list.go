@@ -20,23 +20,53 @@ const listPageSize = 1000
 func (s *streamCommands) listCommand() *cobra.Command {
 	var long bool
 	var filters []string
+	top := largest[client.Info]{size: func(info client.Info) uint64 { return *cmp.Or(info.SizeBytes, new(uint64)) }}
 	cmd := &cobra.Command{
 		Use:   "list [PREFIX]",
 		Short: "List streams",
 		Long: "List the streams that you can read, optionally only those whose names start with PREFIX. Requires a " +
 			"Mainstem server. ls is short for list.",
-		Example: "  mainstem stream list chat/\n  mainstem stream list chat/ --label state=running --long",
+		Example: "  mainstem stream list chat/\n  mainstem stream list chat/ --label state=running --long\n" +
+			"  mainstem stream list --largest 20",
 		Aliases: []string{"ls"},
 		Args:    argCount(0, 1),
 		RunE: s.withStaleReads(func(ctx context.Context, c *client.Client, args []string) error {
-			return s.list(c.ListLabeled(ctx, strings.Join(args, ""), listPageSize, filters...), long)
+			streams := c.ListLabeled(ctx, strings.Join(args, ""), listPageSize, filters...)
+			if top.n > 0 {
+				return s.list(s.largestStreams(streams, &top), true)
+			}
+			return s.list(streams, long)
 		}),
 	}
 	cmd.Flags().BoolVarP(&long, "long", "l", false,
 		"print the content type, the state, the size, the last write, the creation time, the tail, the close reason and the labels, too")
 	cmd.Flags().StringArrayVar(&filters, "label", nil,
 		"list only the streams with the label `KEY[=VALUE]`; you can repeat this flag")
+	top.addFlag(cmd.Flags(), "sort by size, and print only the `N` largest streams; implies --long")
 	return cmd
+}
+
+// largestStreams walks a whole listing, and then yields its largest streams. After an error, it yields none of them.
+func (s *streamCommands) largestStreams(all iter.Seq2[client.Info, error], top *largest[client.Info]) iter.Seq2[client.Info, error] {
+	return func(yield func(client.Info, error) bool) {
+		bar, seen := newStreamsProgress(s.progress, s.quiet), int64(0)
+		for info, err := range all {
+			if err != nil {
+				bar.end()
+				yield(info, err)
+				return
+			}
+			top.add(info)
+			seen++
+			bar.set(seen)
+		}
+		bar.end()
+		for _, info := range top.sorted() {
+			if !yield(info, nil) {
+				return
+			}
+		}
+	}
 }
 
 func (s *streamCommands) list(streams iter.Seq2[client.Info, error], long bool) error {
