@@ -31,47 +31,47 @@ const (
 	describedMax = 1000
 )
 
-// MessageInfo is what a handler learns about its message.
+// MessageInfo is the metadata that a handler receives with its message.
 type MessageInfo struct {
 	Stream string // name of the stream
 	Index  uint64 // of the message in its stream
-	// Key is the same in each repetition of this message, and differs for each other message of the cluster. Use it as
-	// a primary key or as an idempotency key.
+	// Key is stable across redeliveries, and unique within the cluster. Use it as a primary key or an idempotency
+	// key.
 	Key      string
-	UpToDate bool // This was the last message of the stream when the consumer read it.
+	UpToDate bool // whether this was the last message of the stream when the consumer read it
 	// AppendedAt is when the cluster stored the message.
 	AppendedAt time.Time
 }
 
 // ConsumeOptions configures Consume and ConsumeBatches. The zero value is a good default.
 type ConsumeOptions struct {
-	// Include has further patterns, and Exclude has patterns of streams to leave out. To change the patterns of an
-	// existing subscription, run `mainstem subscription set-patterns`.
+	// Include lists additional patterns to consume, and Exclude lists patterns to leave out. To change an existing
+	// subscription's patterns, run `mainstem subscription set-patterns`.
 	Include, Exclude []string
-	// FromNow lets a new subscription omit the stored messages of the streams that already exist. An existing
-	// subscription always continues where it was.
+	// FromNow makes a new subscription skip the messages that are already stored. An existing subscription always
+	// resumes from its cursors.
 	FromNow bool
-	// WakeOnClose passes the messages of a stream to the handler only after the stream is closed. The last one has
-	// UpToDate.
+	// WakeOnClose delivers a stream's messages only once it is closed. UpToDate marks the last one.
 	WakeOnClose bool
-	// Concurrency is the number of streams on which the handler works at once. The default is 16.
+	// Concurrency is how many streams are handled at the same time. The default is 16.
 	Concurrency int
-	// Lease is the time after which another process takes over from one that has died, from 1 s to 10 min. A handler
-	// can take longer than this. An existing subscription keeps its lease. The default is 30 s.
+	// Lease is how long a dead worker's streams wait for another worker, from 1 s to 10 min. It does not limit how
+	// long a handler can run. An existing subscription keeps its lease period. The default is 30 s.
 	Lease time.Duration
-	// OnError receives each error after which the work continues, such as an error of the handler, an outage or a
-	// lost lease. info is nil unless the handler has failed. It is called concurrently. The default logs the error
-	// with package slog.
+	// OnError receives non-fatal errors, such as a handler error, an outage or a lost lease. info is nil except
+	// for handler errors. It can be called concurrently. By default, errors are logged with package slog.
 	OnError func(err error, info *MessageInfo)
-	// Shared lets all processes that run this consumer work at once. Each stream is leased to one of them at a time, so
-	// its messages stay in order. Without it, one process works while the others stand by.
+	// Shared spreads the streams over all processes that run this consumer, like a consumer group. Each stream is
+	// leased to one process at a time, so its messages stay in order. Without it, one process works while the
+	// others stand by.
 	Shared bool
-	// StreamsPerCall is the most streams in one call of a batch handler, each in order. Raise it if each stream has only
-	// a few messages. Concurrency then counts calls. A call's streams share its context. After any error, also a
-	// RetryAfterError, each gets a call of its own. The default is 1.
+	// StreamsPerCall is the maximum number of streams in one call of a batch handler. Each stream's messages stay
+	// in order. Raise it if most streams contain only a few messages. Concurrency then limits calls instead of
+	// streams, and all streams in a call share its context. If the call returns any error, even a RetryAfterError,
+	// each stream is retried in a separate call. The default is 1.
 	StreamsPerCall int
-	// Timeout limits one handler call. A call that exceeds it counts as a failed attempt, and its context ends. The
-	// default is no limit.
+	// Timeout limits one handler call. A call that exceeds it counts as a failed attempt, and its context is
+	// cancelled. The default is no limit.
 	Timeout time.Duration
 }
 
@@ -106,16 +106,19 @@ type subscription struct {
 // order within each stream. It creates the named subscription if necessary. If several processes use the same name, one
 // works at a time, unless they set Shared. Only Mainstem servers support it.
 //
-// If the handler returns an error or panics, or if a message is not a T, that message is retried with backoff; see
-// Attempt, Crashes and RetryAfterError. The other streams continue. The handler's context ends only if the lease is
-// lost or the call times out. With Shared or Timeout, a call that is still running five seconds later is abandoned, so
-// it can overlap with its retry. Otherwise, this process waits for the call before it continues with that stream,
-// unless the cursor has passed the message, as after a skip. It also waits for the call before Consume returns.
+// If the handler returns an error or panics, or if a message cannot be decoded into T, that message is retried
+// with backoff while the other streams continue; see Attempt, Crashes and RetryAfterError.
 //
-// When ctx ends, running calls finish. Without Shared, the handler also gets the remaining messages of the current
-// append in each stream. Consume then acknowledges its work, and returns nil. It survives outages. It returns an error
-// if the credential or the fetch request is refused, if the subscription exists as a webhook or with other patterns or
-// WakeOnClose, or if the subscription is deleted.
+// The handler's context is cancelled only if the lease is lost or the call times out. With Shared or Timeout, a
+// call that is still running five seconds later is abandoned, so it can overlap with its retry. Without them, this
+// process waits for the call before it continues with that stream, unless the cursor has moved past the message,
+// for example after a skip. It also waits for the call before Consume returns.
+//
+// When ctx ends, Consume shuts down gracefully: it lets running calls finish, acknowledges them, and returns nil.
+// Without Shared, it first delivers the rest of each stream's current append.
+//
+// Consume survives outages. It returns an error if the credential or the fetch request is rejected, if the
+// subscription is deleted, or if it already exists as a webhook or with different patterns or WakeOnClose.
 func Consume[T any](
 	ctx context.Context, c *Client, name, pattern string, handler func(context.Context, T, MessageInfo) error, options ConsumeOptions,
 ) error {
@@ -126,10 +129,11 @@ func Consume[T any](
 // call, for example for a bulk insert. It never waits to fill a batch. infos[i] describes messages[i]. A batchSize of 0
 // selects 100. With StreamsPerCall, a call covers several streams.
 //
-// If a call fails, OnError gets the error without info, and the worker retries with half as many messages until one
-// fails alone. After a timeout, it goes straight to single messages. Only the failure of a single message counts as an
-// attempt, and the worker then retries that message alone. A RetryAfterError delays the stream, and does not shrink the
-// batch. Attempt and Crashes describe the first message of a call.
+// If a call fails, the worker cannot tell which message was at fault. It reports the error to OnError without
+// info, and halves the batch until a single message fails. After a timeout, it goes straight to single messages.
+// Only a single message's failure counts as an attempt, and the worker then retries that message alone. A
+// RetryAfterError delays the stream without shrinking the batch. Attempt and Crashes describe the first message in
+// a call.
 //
 // Batch boundaries can change on redelivery, so deduplicate by message.
 func ConsumeBatches[T any](

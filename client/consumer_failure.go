@@ -33,8 +33,9 @@ func WithCounts(ctx context.Context, attempt, crashes int) context.Context {
 	return context.WithValue(context.WithValue(ctx, attemptKey{}, attempt), crashesKey{}, crashes)
 }
 
-// RetryAfterError lets a handler ask for its message again later. Only that stream waits, and it occupies no slot
-// meanwhile. The call counts as an attempt, but not as a failure, and OnError does not get it. The handler may wrap this error.
+// RetryAfterError asks for the handler's message to be redelivered after a delay. Only that stream waits, and it
+// does not count towards Concurrency meanwhile. The call counts as an attempt, but not as a failure, and is not
+// reported to OnError. The handler may wrap this error.
 type RetryAfterError struct {
 	// Delay is limited to 30 days. If it is not positive, the call fails like any other.
 	Delay time.Duration

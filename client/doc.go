@@ -20,37 +20,38 @@
 //		}
 //	}
 //
-// Messages decodes the chunks of a JSON stream. A Writer stores a sequence of messages exactly once, and lets the
-// server close its stream if the process dies. Consume calls a handler for each message of many streams, and
-// continues where it was after a crash.
+// Messages decodes the chunks of a JSON stream. A Writer appends a sequence of messages exactly once, and holds a
+// lease so that the server closes the stream if the process dies. Consume calls a handler for each message in many
+// streams, and resumes from its last acknowledgement after a crash.
 //
-// The client works with every server that implements the protocol. List, Usage, Trim, Erase,
-// DeleteFolder, UnblockFolder, Labels, Consume, Webhook and the lease of a Writer use extensions of Mainstem.
+// The client works with any server that implements the protocol. List, Usage, Trim, Erase, DeleteFolder,
+// UnblockFolder, Labels, Consume, Webhook and a Writer's lease need Mainstem's extensions.
 //
 // # Errors
 //
-// Test errors with errors.Is and ErrNotFound, ErrClosed, ErrUnavailable and the others.
-// If the server rejects a request, the error contains an *Error with the status code and the reason.
-// If an append ends without a definite response, the error matches ErrOutcomeUnknown.
+// Use errors.Is to test for ErrNotFound, ErrClosed, ErrUnavailable and the other sentinel errors. If the server
+// rejects a request, the error wraps an *Error with the status code and the reason. If an append ends without a
+// definite response, the error matches ErrOutcomeUnknown.
 //
 // # Connections
 //
-// A burst of calls uses about 64 connections for reads and 64 for writes. Live reads, writers and the fetches of a
-// consumer never wait for them.
+// A burst of calls uses about 64 connections for reads and 64 for writes. Live reads, writers and consumers never
+// wait for one of these connections.
 //
 // # Retries
 //
-// The client repeats a failed request for up to Config.RetryTimeout if that is safe. Reads, creations
-// and deletions are always safe to repeat. So are appends: one without a Producer or an ID gets a temporary
-// producer, which the server remembers for a limited time. Its retries therefore end 5 minutes after the first
-// attempt that may be stored, even with a longer RetryTimeout. The delay between two attempts grows from 100 ms
-// to 5 s, and is at least the Retry-After of the server.
+// The client retries a failed request for up to Config.RetryTimeout if that is safe. Reads, creations and
+// deletions are safe to retry. So are appends, because one without a Producer or an ID is deduplicated by a
+// temporary producer. The server remembers such a producer only for a limited time, so these retries end 5 minutes
+// after the first attempt that may have been stored, even with a longer RetryTimeout. The backoff between attempts
+// grows from 100 ms to 5 s, and is at least the server's Retry-After.
 //
-// All timers count time without progress. The retry timeout begins with the first failure, and does not run while an
-// upload moves or a live read waits for data. An attempt fails if it moves no byte for 90 s. This includes the time
-// for which a busy node lets an upload wait for memory. If the body has not left completely, the client repeats the append.
+// All timeouts measure time without progress. The retry timeout starts at the first failure, and is suspended
+// while an upload advances or a live read waits for data. An attempt fails if it transfers nothing for 90 s,
+// including any time for which a busy node queues an upload. If the body was not sent completely, the client
+// retries the append.
 //
-// With several nodes, the client probes a node every 2 s while a request waits. If a probe has no response for
-// 3 s and another node responds, the request fails and the client changes the node. The first node may still
-// execute the request later, so the client does not repeat a deletion.
+// With several nodes, the client probes a node every 2 s while a request to it is waiting. If a probe goes
+// unanswered for 3 s and another node responds, the request fails and the client fails over. The first node may
+// still execute the request later, so in this case the client does not retry a deletion.
 package client

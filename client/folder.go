@@ -97,8 +97,9 @@ func continueAfter(query url.Values, next string) error {
 type DeleteFolderOptions struct {
 	Erase  bool // also removes the data that forks use, and the bytes on the disks and in the tier
 	DryRun bool // changes nothing
-	// Block refuses new streams in the folder for this time, with the reason FOLDER_BLOCKED. No stream that is created
-	// during the deletion then remains. It is rounded up to seconds, and is at most seven days. 0 blocks nothing.
+	// Block rejects new streams in the folder for this long, with the reason FOLDER_BLOCKED, so that a stream
+	// created during the deletion cannot survive it. It is rounded up to whole seconds, and limited to seven days.
+	// 0 means no block.
 	Block time.Duration
 }
 
@@ -124,9 +125,9 @@ type DeletedStream struct {
 	HasForks      bool   `json:"has_forks,omitempty"`
 }
 
-// DeleteFolder deletes the streams whose names begin with folder, which ends with a slash. Each element of
-// the sequence is a step of up to 1,000 streams, and the deletion continues only while the caller iterates.
-// It can be repeated after an error. Only Mainstem supports it.
+// DeleteFolder deletes the streams whose names begin with folder, which must end with a slash. It works in steps
+// of up to 1,000 streams, and yields the result of each. The deletion advances only while you iterate, so run the
+// loop to its end. It is safe to call again after an error. Only Mainstem supports it.
 func (c *Client) DeleteFolder(ctx context.Context, folder string, o DeleteFolderOptions) iter.Seq2[FolderDeletion, error] {
 	return func(yield func(FolderDeletion, error) bool) {
 		if o.Block < 0 {

@@ -7,11 +7,11 @@ import (
 	"net/url"
 )
 
-// Head returns the properties of a stream.
+// Head returns a stream's properties.
 //
-// Caches such as nginx and Varnish send a GET in place of a HEAD. The tail is then still right, but the request
-// renews the TTL, and the result has no ETag. Head takes the other properties from Mainstem's list of streams. If
-// that is not available, it sets Info.Incomplete.
+// Caches such as nginx and Varnish turn a HEAD request into a GET. The tail is then still correct, but the request
+// renews the TTL, and the result lacks an ETag. Head looks up the remaining properties in Mainstem's stream
+// listing, and sets Info.Incomplete if that is unavailable.
 func (c *Client) Head(ctx context.Context, name string) (Info, error) {
 	target, err := c.urlOf(name)
 	if err != nil {

@@ -10,18 +10,20 @@ import (
 	"strings"
 )
 
-// Labels are texts that a Mainstem stream has beside its data. They have the form of a query, such as
-// "state=running&title=Caf%C3%A9", so that Info and the options stay comparable. In JSON, they are an object.
+// Labels are a stream's key-value metadata, such as a title. They are encoded as a query string, such as
+// "state=running&title=Caf%C3%A9", so that Info and the option structs stay comparable. In JSON, they are an
+// object.
 //
-// In a write, an empty value removes its key, and other keys stay. Other servers ignore labels in a write.
+// When you write labels, an empty value removes its key, and keys that you omit are unchanged. Servers other than
+// Mainstem ignore them.
 type Labels string
 
 // The values of Info.CloseReason.
 const (
 	// ClosedByRequest means that the writer has finished, or that another client has stopped it.
 	ClosedByRequest = "request"
-	// ClosedByLease means that the writer has not finished: its lease has expired, or it has failed.
-	// Info.CloseCause tells both apart.
+	// ClosedByLease means that the writer did not finish, because its lease expired or it reported a failure.
+	// Info.CloseCause says which.
 	ClosedByLease = "lease_expired"
 )
 
@@ -58,8 +60,8 @@ func (l *Labels) UnmarshalJSON(text []byte) error {
 	return err
 }
 
-// SetLabels changes the labels of a stream, which can be closed, and renews its TTL. The result has the tail of the
-// stream. Only Mainstem supports it.
+// SetLabels changes a stream's labels, even if it is closed, and renews its TTL. The result includes the stream's
+// tail. Only Mainstem supports it.
 func (c *Client) SetLabels(ctx context.Context, name string, change Labels) (Info, error) {
 	if change == "" {
 		return Info{}, errors.New("the change has no labels; to remove one, give it an empty value")
@@ -67,8 +69,8 @@ func (c *Client) SetLabels(ctx context.Context, name string, change Labels) (Inf
 	return c.patch(ctx, name, http.Header{"Stream-Labels": {string(change)}})
 }
 
-// ListLabeled is like List, but returns only the streams that match all filters. A filter is KEY=VALUE without escapes,
-// or KEY for each value.
+// ListLabeled is like List, but yields only the streams that match all filters. For example, "state=running"
+// requires that value, and "title" accepts any value. Do not escape the filters.
 func (c *Client) ListLabeled(ctx context.Context, prefix string, pageSize int, filters ...string) iter.Seq2[Info, error] {
 	return c.list(ctx, prefix, pageSize, filters)
 }

@@ -15,11 +15,10 @@ import (
 
 var errNoListing = errors.New("the response is no list of streams; use the URL of a node, or check each proxy")
 
-// List returns the streams whose names begin with a prefix, sorted by name. It requests them in
-// pages of pageSize streams; 0 selects the default of the server. If a request fails, the sequence
-// ends with the error.
+// List yields the streams whose names begin with a prefix, sorted by name. It fetches pageSize streams per
+// request, or the server's default if pageSize is 0. If a request fails, the sequence ends with the error.
 //
-// Other servers than Mainstem do not support it: the error is then an *Error with status 404.
+// Only Mainstem supports it. Other servers cause an *Error with status 404.
 func (c *Client) List(ctx context.Context, prefix string, pageSize int) iter.Seq2[Info, error] {
 	return c.list(ctx, prefix, pageSize, nil)
 }
@@ -79,8 +78,8 @@ func (c *Client) Producers(ctx context.Context, name string) (list ProducerList,
 	return list, err
 }
 
-// HasForks reports whether forks use a stream. If such a stream is deleted, its name remains blocked.
-// Only Mainstem supports it.
+// HasForks reports whether any fork inherits data from a stream. If you delete such a stream, its name stays
+// reserved. Only Mainstem supports it.
 func (c *Client) HasForks(ctx context.Context, name string) (bool, error) {
 	var details struct {
 		HasForks bool `json:"has_forks"`

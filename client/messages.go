@@ -20,10 +20,12 @@ var errNoArray = errors.New("the response for a JSON stream is not a JSON array"
 //
 //	for note, err := range client.Messages[Note](c.Follow(ctx, "notes", client.Start)) {
 //
-// After AtIndex, it begins exactly at this message. The sequence ends after an error, also after that of a message
-// that is no T. To skip such messages, or to store offsets, use the chunks and Chunk.Messages.
+// If the read starts at AtIndex, the sequence begins at exactly that message. It ends at the first error, which
+// includes a message that cannot be decoded into T. To skip such messages, or to save offsets, iterate over the
+// chunks and use Chunk.Messages.
 //
-// If the writer has failed or died without a will, an error that matches ErrWriterFailed follows the last message.
+// If the writer failed or died without a will, the last message is followed by an error that matches
+// ErrWriterFailed.
 func Messages[T any](chunks iter.Seq2[Chunk, error]) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		if err := decodeMessages(chunks, yield); err != nil {
@@ -64,8 +66,8 @@ func decodeMessages[T any](chunks iter.Seq2[Chunk, error], yield func(T, error) 
 	return nil
 }
 
-// Messages returns the text of each message in a chunk of a JSON stream. For another content type, it returns all
-// data at once. The results are parts of Data. The sequence ends after an error.
+// Messages yields the raw JSON of each message in the chunk. For other content types, it yields all data at once.
+// The yielded slices share memory with Data. The sequence ends at the first error.
 func (c Chunk) Messages() iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		switch {

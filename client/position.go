@@ -20,19 +20,19 @@ func Last(n uint64) string { return "tail:" + strconv.FormatUint(n, 10) }
 // AtIndex returns the position of the message with an index. The first message has the index 0.
 func AtIndex(n uint64) string { return "index:" + strconv.FormatUint(n, 10) }
 
-// AtKey returns the position of the message with this MessageInfo.Key. Unlike an index, a key never names another message.
-// If its own no longer exists, the read fails with ErrNotFound, ErrGone or ErrConflict.
+// AtKey returns the position of the message with this MessageInfo.Key. Unlike an index, a key is never reused for
+// another message. If the message no longer exists, the read fails with ErrNotFound, ErrGone or ErrConflict.
 func AtKey(key string) string { return "key:" + key }
 
-// Since returns the position of the first append at or after a time of the server.
+// Since returns the position of the first append at or after t, by the server's clock.
 func Since(t time.Time) string { return "time:" + t.UTC().Format(time.RFC3339Nano) }
 
 // AtCheckpoint returns the position of the last append with this AppendOptions.Checkpoint, or the start of
 // the stream if there was none.
 func AtCheckpoint(name string) string { return "checkpoint:" + name }
 
-// Through returns the argument with which Trim removes the message with this MessageInfo.Key, and all earlier ones.
-// Unlike an index, a key removes nothing from a stream that was deleted and recreated meanwhile.
+// Through returns a position for Trim that removes the message with this MessageInfo.Key, and all earlier ones.
+// Unlike an index, a key removes nothing if the stream has since been deleted and recreated.
 func Through(key string) string { return "through:" + key }
 
 // Page is a chunk that ends at a given offset.
@@ -41,9 +41,9 @@ type Page struct {
 	Start string // offset before the page. The page is empty if Start equals Next
 }
 
-// ReadPage returns the appends that contain the last limit messages before an offset, oldest first. A page
-// has fewer messages if they exceed the size of a chunk. Begin with before = Now, and continue with the Start of
-// each page until a page is empty.
+// ReadPage returns the last limit messages before an offset, oldest first. A page consists of whole appends, so it
+// can contain more, and it contains fewer if they do not fit into one chunk. To page backwards, begin with before
+// set to Now, and then pass each page's Start until a page is empty.
 func (c *Client) ReadPage(ctx context.Context, name, before string, limit int) (Page, error) {
 	target, err := c.urlOf(name)
 	if err != nil {
@@ -65,7 +65,7 @@ func (c *Client) ReadPage(ctx context.Context, name, before string, limit int) (
 type AppendInfo struct {
 	Start    string    `json:"offset"`
 	Next     string    `json:"nextOffset"`
-	Index    uint64    `json:"index"` // number of its first message
+	Index    uint64    `json:"index"` // index of its first message
 	Messages uint64    `json:"messages"`
 	Time     time.Time `json:"time"`
 }

@@ -33,8 +33,8 @@ type Chunk struct {
 	Closed      bool   // the stream is closed, and the chunk ends at its tail
 	CloseReason string // with Closed: ClosedByLease if the writer has failed or died, and otherwise ""; see Err
 
-	// Index and NextIndex are the numbers of the first message and of the message at Next. They are nil if
-	// the stream has no numbers.
+	// Index is the index of the chunk's first message, and NextIndex that of the message at Next. Both are nil if
+	// the stream has no indexes.
 	Index, NextIndex *uint64
 
 	endsWithWill bool   // of a failed writer
@@ -44,33 +44,33 @@ type Chunk struct {
 	unwanted     uint64 // number of messages before the one that AtIndex or AtKey names
 }
 
-// Err returns an error that matches ErrWriterFailed if the chunk ends a stream whose writer has failed without a will.
-// The data of the chunk is still valid. Messages reports this error by itself.
+// Err returns an error that matches ErrWriterFailed if this is the last chunk of a stream whose writer failed
+// without a will. The chunk's data is still valid. If you use the function Messages, it reports this error for
+// you.
 func (c Chunk) Err() error { return c.failure }
 
-// Read returns the data of a stream from an offset or a position, such as Last(10), to the tail, in chunks.
+// Read yields a stream's data in chunks, from an offset or a position, such as Last(10), up to the tail.
 //
-// A chunk whose transfer is interrupted is read again, so that the sequence contains all data once
-// and in order. If a request fails, the sequence ends with the error. The caller can then continue
-// from the Next of the last chunk. If no node has a leader, the sequence ends with ErrStale after the
-// available data, unless Config.AllowStale is set. The last chunk of a closed stream shows whether its
-// writer has finished; see Chunk.Err.
+// Interrupted transfers are retried, so the sequence contains all data once and in order. If a request fails for
+// good, the sequence ends with the error, and you can resume from the last chunk's Next. If no node can reach a
+// leader, the sequence yields the available data and then ErrStale, unless Config.AllowStale is set. To find out
+// whether a closed stream is complete, call Chunk.Err on its last chunk.
 func (c *Client) Read(ctx context.Context, name, offset string) iter.Seq2[Chunk, error] {
 	return c.chunks(ctx, name, offset, catchUp)
 }
 
-// Follow is like Read, but waits for new data at the tail. The sequence ends when the stream is
-// closed. It ends with an error when ctx ends. If a rule of the server has wait_for_creation, Follow waits
-// for a missing stream. Its chunks have no data and no content type until then.
+// Follow is like Read, but waits for new data at the tail. The sequence ends when the stream is closed, or with an
+// error when ctx ends. If a server rule sets wait_for_creation, Follow also waits for a missing stream, and until
+// then yields chunks without data or a content type.
 //
-// Follow evaluates Now once, with its first successful request. If it fails later without any data, an empty chunk
-// with this offset precedes the error.
+// Follow resolves Now to an offset once, in its first successful request. If it later fails before any data has
+// arrived, it yields an empty chunk with that offset before the error, so that you can resume without a gap.
 func (c *Client) Follow(ctx context.Context, name, offset string) iter.Seq2[Chunk, error] {
 	return c.chunks(ctx, name, offset, longPoll)
 }
 
-// FollowSSE is like Follow, but receives new data as server-sent events. It needs no request for each chunk, so
-// it has less delay on a slow network. In a stream of text, events turn each CR and CRLF into LF.
+// FollowSSE is like Follow, but receives new data as server-sent events. This saves a request per chunk, which
+// lowers the latency on a slow network. In a text stream, each CR and CRLF arrives as LF.
 func (c *Client) FollowSSE(ctx context.Context, name, offset string) iter.Seq2[Chunk, error] {
 	return c.chunks(ctx, name, offset, sse)
 }

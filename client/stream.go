@@ -14,7 +14,7 @@ import (
 	"mainstem/stream"
 )
 
-// Info describes a stream. Its JSON form has the field names of Mainstem's list of streams.
+// Info describes a stream. Its JSON encoding uses the same field names as Mainstem's stream listing.
 type Info struct {
 	Name        string  `json:"name"`
 	ContentType string  `json:"content_type"`
@@ -25,7 +25,7 @@ type Info struct {
 	ExpiresAt   string  `json:"expires_at,omitempty"`  // RFC 3339
 	ForkedFrom  string  `json:"forked_from,omitempty"` // only from List
 	ETag        string  `json:"etag,omitempty"`        // only from Head
-	NextIndex   *uint64 `json:"next_index,omitempty"`  // number of the next message; not from List; nil without numbers
+	NextIndex   *uint64 `json:"next_index,omitempty"`  // index of the next message; not from List; nil without indexes
 
 	SizeBytes   *uint64 `json:"size_bytes,omitempty"`    // of the retained data; only from List
 	LastWriteAt string  `json:"last_write_at,omitempty"` // RFC 3339; only from List
@@ -33,10 +33,10 @@ type Info struct {
 	Labels Labels `json:"labels,omitempty"` // only from Head and List
 	// CloseReason is ClosedByRequest or ClosedByLease, if the server has recorded one. Only Head and List return it.
 	CloseReason string `json:"close_reason,omitempty"`
-	// CloseCause explains ClosedByLease: "failure" if a request has reported one, "expiry" if the lease has expired, or
-	// "unknown". It is "" for other reasons.
+	// CloseCause distinguishes the cases of ClosedByLease: "failure" if a request reported a failure, "expiry" if
+	// the lease expired, or "unknown". It is "" for other close reasons.
 	CloseCause string `json:"close_cause,omitempty"`
-	// CloseWill means that the last message is the will of a failed writer, so that a read ends without an error.
+	// CloseWill means that the writer failed and its will is the last message. A read then ends without an error.
 	CloseWill bool `json:"close_will,omitempty"`
 
 	LeaseSeconds uint64 `json:"lease_seconds,omitempty"` // of the writer of an open stream; only from Head and List
@@ -51,7 +51,7 @@ type Info struct {
 	// Incomplete means that the lifetime, the retention and Compact are unknown; see Client.Head.
 	Incomplete bool `json:"incomplete,omitempty"`
 
-	// Duplicate means that an append has stored nothing, because the stream remembers its AppendOptions.ID.
+	// Duplicate means that an append stored nothing, because the stream had already seen its AppendOptions.ID.
 	Duplicate bool `json:"duplicate,omitempty"`
 }
 
@@ -94,27 +94,27 @@ type CreateOptions struct {
 	Checkpoint  string // name for the start of Data; see AtCheckpoint
 	Labels      Labels // of a new stream; an existing one keeps its own, and a fork inherits none
 
-	// A stream with a ForkFrom is a fork: it begins with the data of that stream.
+	// ForkFrom makes the stream a fork, which begins with the data of the named stream.
 	ForkFrom      string // name of a stream on the same server
 	ForkOffset    string // end of the inherited data; "" for the tail
 	ForkSubOffset string // number of messages or bytes after ForkOffset
 
-	// Mainstem deletes data that is older than RetentionAge, and the oldest data beyond the newest
-	// RetentionBytes. Zero means no limit.
+	// Mainstem removes data that is older than RetentionAge, and keeps only the newest RetentionBytes. Zero means
+	// no limit.
 	RetentionAge   time.Duration // in whole seconds
 	RetentionBytes int64
 
-	// With Compact "state", Mainstem keeps only the last version of each row of the State Protocol.
+	// With Compact set to "state", Mainstem keeps only the latest version of each State Protocol row.
 	Compact string
 
 	// TTLAfterClose becomes the TTL when the stream is closed, in whole seconds. Only Mainstem supports it.
 	TTLAfterClose time.Duration
-	// IgnoreRules keeps the rules of a Mainstem server from adding a lifetime and a retention.
+	// IgnoreRules prevents a Mainstem server's rules from applying a default lifetime or retention.
 	IgnoreRules bool
 }
 
-// Create creates a stream. If a stream with the same name and properties exists, Create returns it,
-// and created is false. If its properties differ, the error is an *Error with status 409.
+// Create creates a stream. It is idempotent: if the stream exists with the same properties, Create returns it with
+// created set to false. If the properties differ, the error is an *Error with status 409.
 func (c *Client) Create(ctx context.Context, name string, options CreateOptions) (info Info, created bool, err error) {
 	res, err := c.put(ctx, name, options, nil)
 	if err != nil {
@@ -196,8 +196,8 @@ func setUnlessEmpty(h http.Header, name, value string) {
 	}
 }
 
-// Producer identifies an append, so that the server stores it only once. Seq begins at 0 and grows
-// by 1 with each append. A higher Epoch fences producers with the same ID and a lower Epoch.
+// Producer numbers an append, so that the server can deduplicate retries. Seq starts at 0 and increases by 1 with
+// each append. A process that takes over uses the same ID with a higher Epoch, which fences its predecessor.
 type Producer struct {
 	ID         string
 	Epoch, Seq uint64
@@ -206,44 +206,47 @@ type Producer struct {
 // AppendOptions describes an append.
 type AppendOptions struct {
 	ContentType string    // must match the stream; required if there is data
-	Producer    *Producer // makes it safe to repeat the call; nil for none
+	Producer    *Producer // makes it safe to retry the call; nil for none
 	Seq         string    // Stream-Seq; "" for none
 	IfMatch     string    // append only if the tail is at this offset, or Start for an empty stream; also Info.ETag; "" for any
 	Close       bool      // close the stream after the append
 	CloseReason string    // with Close: ClosedByLease reports a failure; other servers ignore it
 	Checkpoint  string    // name for the start of the append; see AtCheckpoint
-	Labels      Labels    // change together with the append
+	Labels      Labels    // changed atomically with the append
 	CloseCause  string    // with ClosedByLease: the Info.CloseCause of a stream that is copied; "" reports a failure
 	CloseWill   bool      // with ClosedByLease: the Info.CloseWill of a stream that is copied
 
-	// ID deduplicates the append across processes, for seven days, or at least one if it is trimmed; see Info.Duplicate. It has
-	// up to 1,024 bytes, and replaces Producer. "" means no ID. Only Mainstem supports it. To send many messages
-	// with IDs, use Writer.WriteWithID.
+	// ID is an optional idempotency key of up to 1,024 bytes, such as "order-17-shipped". If the stream has
+	// already seen it, from any process, the append stores nothing; see Info.Duplicate. A stream remembers an ID
+	// for seven days, or for at least one day if its message is trimmed. Use it instead of Producer. Only Mainstem
+	// supports it. To send many messages with IDs, use Writer.WriteWithID.
 	ID string
 
-	// Create creates a missing stream with ContentType and TTL, with Mainstem in the same request. It has no effect
-	// without data, or with a Producer whose Seq is above 0.
+	// Create creates the stream with ContentType and TTL if it is missing. Mainstem needs no extra request for
+	// this. It has no effect on an append without data, or with a Producer whose Seq is above 0.
 	Create bool
 	TTL    time.Duration // with Create: in whole seconds; 0 for no TTL
 }
 
-// Append appends data to a stream and returns the new tail. If the content type is application/json,
-// data is one message or an array of messages. Without data, Append can only close the stream.
+// Append appends data to a stream and returns the new tail. If the content type is application/json, data is one
+// message or an array of messages. Without data, Append can only close the stream.
 //
-// Concurrent calls share requests if the client has a credential and a direct connection to a Mainstem node.
+// Concurrent calls are batched into shared requests if the client uses a credential and connects directly to a
+// Mainstem node.
 //
-// Append retries through a failover, and the data is stored once. If no node responds in time, or if a retry is refused
-// before the server can recognize it, the error matches ErrOutcomeUnknown. To repeat the call itself safely, set an ID or
-// a Producer.
+// Append retries through a failover, and stores the data exactly once. If no node responds in time, or if a retry
+// is rejected before the server can check it for a duplicate, the error matches ErrOutcomeUnknown. Calling Append
+// again could then store the data twice, unless you set an ID or a Producer.
 //
-// After a retry with an ID or a Producer, the tail can lie after the appends of other clients. Without them, it is the end
-// of this append, except on other servers and below feature level 15.
+// The returned offset is normally the end of this append. After a retry, it can instead be a later tail that
+// includes other clients' appends. This happens only with an ID or a Producer, on other servers, or below feature
+// level 15.
 func (c *Client) Append(ctx context.Context, name string, data []byte, options AppendOptions) (next string, err error) {
 	info, err := c.AppendWithInfo(ctx, name, data, options)
 	return info.Next, err
 }
 
-// AppendWithInfo is like Append. The result has Name, Next, NextIndex, Closed and Duplicate.
+// AppendWithInfo is like Append, but returns an Info with Name, Next, NextIndex, Closed and Duplicate set.
 func (c *Client) AppendWithInfo(ctx context.Context, name string, data []byte, options AppendOptions) (Info, error) {
 	if err := checkSeconds("TTL", options.TTL); err != nil {
 		return Info{}, err
@@ -330,17 +333,17 @@ func (c *Client) Delete(ctx context.Context, name string) error {
 	return err
 }
 
-// DeleteIfMatch deletes a stream only if it still ends at this offset, so that no unseen append is lost. Otherwise, the
-// error is an *Error with status 412. Other servers than Mainstem may ignore the condition.
+// DeleteIfMatch deletes a stream only if it still ends at tail, so that no unseen append is lost. Otherwise, the
+// error is an *Error with status 412. Servers other than Mainstem may ignore the condition.
 func (c *Client) DeleteIfMatch(ctx context.Context, name, tail string) error {
 	condition := http.Header{"If-Match": {strconv.Quote(tail)}}
 	_, err := c.change(ctx, name, request{method: http.MethodDelete, header: condition, idempotent: true})
 	return err
 }
 
-// DeleteByKey deletes the stream of the message with this MessageInfo.Key, but never a later message. If the stream has
-// one, the call only trims it through the key. If the stream is gone, the call succeeds, and leaves a new stream of the
-// same name alone.
+// DeleteByKey deletes the stream that contains the message with this MessageInfo.Key, provided that it is the last
+// message. If later messages exist, DeleteByKey keeps them, and only trims the stream through the key. If the
+// stream is already gone, the call succeeds, and does not touch a new stream with the same name.
 func (c *Client) DeleteByKey(ctx context.Context, key string) error {
 	message, ok := stream.ParseMessageKey(key)
 	if !ok {
@@ -353,17 +356,15 @@ func (c *Client) DeleteByKey(ctx context.Context, key string) error {
 	return err
 }
 
-// Trim removes the data of a stream before an offset, and returns the properties of the stream. Only
-// Mainstem servers support it.
+// Trim removes a stream's data before an offset, and returns the stream's properties. Only Mainstem supports it.
 //
-// It also accepts AtIndex and Through in place of the offset. Both round down to the start
-// of an append, so they never remove a later message.
+// In place of an offset, you can pass the result of AtIndex or Through. Both round down to the start of an append,
+// so they never remove a later message.
 func (c *Client) Trim(ctx context.Context, name, offset string) (Info, error) {
 	return c.patch(ctx, name, http.Header{"Stream-Earliest-Offset": {offset}})
 }
 
-// Erase removes the data of a deleted stream that its forks still use. Other servers than Mainstem do
-// not support it.
+// Erase removes a deleted stream's data from the forks that still inherit it. Only Mainstem supports it.
 func (c *Client) Erase(ctx context.Context, name string) error {
 	_, err := c.patch(ctx, name, http.Header{"Stream-Erase": {"true"}})
 	return err

@@ -33,8 +33,8 @@ var (
 
 // WebhookOptions configures Webhook. The zero value is a good default.
 type WebhookOptions struct {
-	// After TimeLimit, a request begins no further append, and leaves the remaining work to the next request. Choose it
-	// so that the handler can finish its append within the time limit of your host. The default is 20 s.
+	// TimeLimit is the time budget per request. Once it is spent, the handler finishes the current append and
+	// leaves the rest to the next request. Keep it well below your platform's time limit. The default is 20 s.
 	TimeLimit time.Duration
 	// Concurrency, OnError and Timeout are as in ConsumeOptions.
 	Concurrency int
@@ -51,10 +51,12 @@ type webhook struct {
 	loadedAt time.Time
 }
 
-// Webhook returns a route that calls a handler as Consume does, for the webhook of the subscription with this name.
-// The route verifies the signature, and responds when its work is done. Create it once, and not for each request,
-// because its requests share Concurrency, unless you set Timeout. A request that finds no free slot gets status 503, and
-// Mainstem retries it. Webhook returns an error only for an invalid argument.
+// Webhook returns an HTTP handler for the named subscription's webhook. It verifies each request's signature,
+// calls handler for the pending messages as Consume does, and then responds.
+//
+// Create it once rather than per request: unless you set Timeout, its requests share one Concurrency limit. A
+// request that finds no free slot receives status 503, and Mainstem retries it. Webhook returns an error only for
+// an invalid argument.
 func Webhook[T any](
 	c *Client, name string, handler func(context.Context, T, MessageInfo) error, options WebhookOptions,
 ) (http.Handler, error) {

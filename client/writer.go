@@ -33,27 +33,31 @@ var failure = AppendOptions{Close: true, CloseReason: ClosedByLease}
 type WriterOptions struct {
 	// Create describes the stream. The default content type is application/json.
 	Create CreateOptions
-	// Existing writes to a stream that exists already, whatever its properties are. Only the ContentType of Create
-	// is used then, and the credential needs no permission to create streams.
+	// Existing opens a stream that already exists, regardless of its properties. The credential then needs no
+	// permission to create streams, and all fields of Create except ContentType are ignored.
 	Existing bool
-	// Lease is the time after which the server closes the stream of a dead writer, in whole seconds. The default is
-	// 10 s. Raise it if the process can pause for longer. Other servers than Mainstem need NoLease.
+	// Lease is how long the server waits for a silent writer before it closes the stream, in whole seconds. Raise
+	// it if the process can pause for longer. The default is 10 s. Servers other than Mainstem need NoLease.
 	Lease time.Duration
-	// Will is the last message of the stream if the writer dies or fails. Use an error message of your readers.
-	// Without a will, they get ErrWriterFailed instead. Without JSON, it is a string of printable ASCII.
+	// Will is appended as the last message if the writer dies or fails. Choose a value that your readers treat as
+	// an error. Without a will, they receive ErrWriterFailed instead. For a non-JSON stream, it must be a string
+	// of printable ASCII.
 	Will any
-	// Retry is called if a request has failed with ErrUnavailable after the retries of the client. If it returns true,
-	// the writer repeats the request at once, so the function must pause. It can be called concurrently, and may be nil.
+	// Retry, if not nil, is called when the client has given up on a request with ErrUnavailable. If it returns
+	// true, the writer retries immediately, so the function must do its own backoff. It can be called
+	// concurrently.
 	Retry func(err error) bool
 }
 
-// Writer appends messages to one stream, each exactly once and in order. It joins the messages that arrive
-// during a request into one append, and renews a lease while no append does. It is safe for concurrent use.
+// Writer appends messages to one stream, exactly once and in order. Messages that you write while a request is in
+// flight are batched into the next append. A Writer is safe for concurrent use.
 //
-// While a writer with a lease is idle, or its upload is slow, it sends at least one heartbeat per second. Heartbeats
-// count towards the node's limit for the requests of a client. A second writer of the same stream does not stop the first.
+// A writer with a lease sends at least one heartbeat per second while it is idle or its upload is slow. Heartbeats
+// count towards the node's request rate limit. The lease is not a lock: a second writer on the same stream does
+// not stop the first.
 //
-// End it with Close, Fail or Release. Only the first of these calls has an effect, so a caller can defer Fail.
+// End a writer with Close, Fail or Release. Only the first of these calls takes effect, so you can defer Fail and
+// call Close on success.
 type Writer struct {
 	ctx    context.Context // of the writer's goroutine, which outlives the calls of its methods
 	cancel context.CancelCauseFunc
@@ -86,10 +90,11 @@ const (
 	releasing
 )
 
-// NewWriter creates a stream unless it exists with the same properties, and starts a lease. If ctx ends before
-// the writer, it drops the waiting messages and closes the stream with the will and the reason ClosedByLease. With
-// NoLease, it leaves the stream open. In an HTTP handler, use context.WithoutCancel for an answer that must continue
-// without its user.
+// NewWriter creates a stream, unless it exists with the same properties, and starts a lease.
+//
+// If ctx ends while the writer is open, the writer discards its queued messages, and closes the stream with the
+// will and the reason ClosedByLease. With NoLease, it leaves the stream open. So if an HTTP handler starts an
+// answer that should continue after the user disconnects, pass context.WithoutCancel of the request's context.
 func (c *Client) NewWriter(ctx context.Context, name string, options WriterOptions) (*Writer, error) {
 	s, err := c.openSender(ctx, name, options)
 	if err != nil {
@@ -105,19 +110,21 @@ func (c *Client) NewWriter(ctx context.Context, name string, options WriterOptio
 	return w, nil
 }
 
-// Context returns a context that ends with the writer. Pass it to the source of the messages. Its context.Cause
-// matches ErrClosed if another client has closed the stream, which is how a user stops an answer. It also does so after
-// a successful Close, Fail or Release.
+// Context returns a context that is cancelled when the writer ends. Pass it to whatever produces the messages,
+// such as a model call. Its context.Cause matches ErrClosed if another client closed the stream, which is how a
+// user stops an answer, and also after a successful Close, Fail or Release.
 func (w *Writer) Context() context.Context { return w.ctx }
 
-// Write encodes a message as JSON and queues it. If the stream has another content type, the message is a string or a
-// []byte, and is stored unchanged. Write waits only while 1 MiB is not stored yet. The error can be that of
-// an earlier message; Flush and Close report whether all messages are stored.
+// Write encodes a message as JSON and queues it. For a non-JSON stream, pass a string or a []byte, which is stored
+// unchanged. Write blocks only while 1 MiB is already waiting to be stored.
+//
+// A nil error does not mean that the message is stored, and an error can stem from an earlier message. Call Flush
+// or Close to find out whether all messages are stored.
 func (w *Writer) Write(message any) error { return w.write("", message) }
 
-// WriteWithID is like Write, but the stream drops the message if it remembers the ID; see AppendOptions.ID. Messages
-// keep their order and share requests, and each is deduplicated on its own. A duplicate counts as stored. To find out
-// whether a message is a duplicate, use Append.
+// WriteWithID is like Write, but the stream drops the message if it has already seen the ID; see AppendOptions.ID.
+// Messages are still batched and stay in order, and each is deduplicated individually. A duplicate counts as
+// stored. To find out whether a message was a duplicate, use Append.
 func (w *Writer) WriteWithID(id string, message any) error {
 	if id == "" || len(id) > idBytesMax {
 		return fmt.Errorf("the message ID has %d bytes; use 1 to %d: %w", len(id), idBytesMax, ErrInvalid)
@@ -145,8 +152,8 @@ func (w *Writer) write(id string, message any) error {
 	return nil
 }
 
-// Flush waits until the messages of all earlier calls of Write are stored. The result has Name, Next, NextIndex and
-// Closed after the last append.
+// Flush waits until all messages written so far are stored. The result's Name, Next, NextIndex and Closed describe
+// the stream after the last append.
 func (w *Writer) Flush() (Info, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -158,10 +165,12 @@ func (w *Writer) Flush() (Info, error) {
 	return w.tail, nil
 }
 
-// Append stores the waiting messages, and then data as one append, exactly once. Use it for an append with options,
-// such as a condition or a checkpoint. The default content type is that of the writer. To close the stream, use Close.
+// Append flushes the queued messages, and then stores data as one append, exactly once. Use it when you need
+// options, such as a condition or a checkpoint. The content type defaults to the writer's. To close the stream,
+// use Close.
 //
-// An error of this append does not end the writer. It matches ErrOutcomeUnknown if the server may have stored the data.
+// If this append fails, the writer stays usable. The error matches ErrOutcomeUnknown if the server may have stored
+// the data.
 func (w *Writer) Append(data []byte, options AppendOptions) (Info, error) {
 	if options.Close {
 		return Info{}, errors.New("Writer.Append cannot close the stream; use Writer.Close")
@@ -211,19 +220,19 @@ func (w *Writer) Append(data []byte, options AppendOptions) (Info, error) {
 	return tail, err
 }
 
-// Close stores the waiting messages and closes the stream.
+// Close flushes the queued messages and closes the stream.
 func (w *Writer) Close() error { return w.CloseWithLabels("") }
 
-// CloseWithLabels is like Close, and changes labels together with the close.
+// CloseWithLabels is like Close, but also changes labels, atomically with the close.
 func (w *Writer) CloseWithLabels(change Labels) error {
 	return w.end(closing, AppendOptions{Close: true, Labels: change})
 }
 
-// Fail stores the waiting messages and the will, and closes the stream with the reason ClosedByLease. Readers and
-// lists then see what they would see after the lease, and need not wait for it.
+// Fail flushes the queued messages, appends the will, and closes the stream with the reason ClosedByLease. Readers
+// and listings see the failure at once, instead of after the lease has expired.
 func (w *Writer) Fail() error { return w.end(closing, failure, w.will...) }
 
-// Release stores the waiting messages and ends the lease. The stream remains open for another writer.
+// Release flushes the queued messages and releases the lease. The stream stays open for another writer.
 func (w *Writer) Release() error { return w.end(releasing, AppendOptions{}) }
 
 func (w *Writer) end(how ending, last AppendOptions, messages ...[]byte) error {

@@ -31,8 +31,8 @@ export interface AppendOptions extends WriteOptions {
   /**
    * Creates the stream if it does not exist. Pass `true`, or the options of `mainstem.create`. With `false`,
    * an append to a missing stream throws a `NotFoundError`, even if a rule with `create_on_append` matches
-   * its name. Unless the options have `labels` or `headers`, the append
-   * [creates the stream](http-api.md#create-on-append) without a further request.
+   * its name. [Creating the stream](http-api.md#create-on-append) needs no extra request, unless these options include
+   * `labels` or `headers`.
    *
    * @defaultValue only a [rule](guides/rules.md) creates the stream.
    */
@@ -65,7 +65,7 @@ export interface AppendOptions extends WriteOptions {
   contentType?: string | undefined
   /**
    * Extra headers for this call's `POST`, such as a [condition](http-api.md#conditions) or `Stream-Seq`. If the
-   * condition fails, this call throws a `ConflictError`, and the calls behind it continue.
+   * condition fails, this call throws a `ConflictError`, but the calls that are queued behind it continue.
    *
    * ```ts
    * await mainstem.append(streamName, "Hello", { headers: { "Stream-Seq": "0007" } })
@@ -97,7 +97,7 @@ export interface DeleteOptions extends Abortable {
   /**
    * Without a block, an in-flight request can create a stream after the deletion. With `blockSeconds`, the nodes
    * [refuse new streams](http-api.md#block-a-folder) in the folder for this long, up to seven days. Such a request
-   * gets a `ConflictError` with the reason `FOLDER_BLOCKED`.
+   * throws a `ConflictError` with the reason `FOLDER_BLOCKED`.
    *
    * @defaultValue no block.
    */
@@ -186,16 +186,16 @@ export class Mainstem extends Reader {
    * Appends one message, and returns its index when it is stored. The client retries after a lost response or a
    * failover, and the message is still stored [exactly once](concepts.md#safe-retries).
    *
-   * You can make calls concurrently: each stream's messages are stored in call order. If a call fails, those queued
-   * behind it fail too. But a call fails alone if its condition is false, its message is too large, or an argument
-   * is invalid.
+   * You can make calls concurrently: each stream's messages are stored in call order. To preserve that order, a failed
+   * call also fails the calls that are queued behind it. The exceptions are a false condition, an oversized message and
+   * an invalid argument, which fail only their own call.
    */
   append(name: string, message: unknown, options?: AppendOptions): Promise<number | undefined> {
     return this.appendAll(name, [message], options)
   }
 
   /**
-   * Appends several messages atomically: the stream gets all of them or none. It takes the same options as `append`,
+   * Appends several messages atomically: either all of them are stored, or none. It takes the same options as `append`,
    * and returns the first message's index.
    */
   async appendAll(name: string, messages: unknown[], options: AppendOptions = {}): Promise<number | undefined> {
@@ -268,8 +268,8 @@ export class Mainstem extends Reader {
     name: string,
     options: {
       /**
-       * The key of the last message that you have handled. The call then never removes a later message: it only trims a
-       * stream that has one, and leaves a stream alone that was deleted and recreated.
+       * The key of the last message that you have handled. If later messages exist, the call keeps them, and only trims
+       * the stream through this key. If the stream has been deleted and recreated, the call does not touch it.
        * @defaultValue none.
        */
       key?: string
@@ -364,7 +364,7 @@ export class Mainstem extends Reader {
    * [If the handler throws](guides/subscriptions.md#if-the-handler-fails), the message is retried.
    *
    * It runs until `signal` aborts, and survives outages. It throws if the token is rejected, if a proxy refuses the
-   * fetch request, or if the subscription is deleted or has other patterns, another type or another `wakeOn`.
+   * fetch request, if the subscription is deleted, or if it already exists with different patterns, type or `wakeOn`.
    * To change its patterns, run `mainstem subscription set-patterns`.
    */
   async consume<T = unknown>(
@@ -388,10 +388,10 @@ export class Mainstem extends Reader {
    * })
    * ```
    *
-   * If a call fails, `onError` gets the error without `info`, and the worker retries with half as many messages
-   * until one fails alone. After a timeout, it goes straight to single messages. Only the failure of a single
-   * message counts as an attempt, and the worker then retries that message alone. A `RetryAfterError` delays the
-   * stream, and does not shrink the batch.
+   * If a call fails, the worker cannot tell which message was at fault. It reports the error to `onError` without
+   * `info`, and halves the batch until a single message fails. After a timeout, it goes straight to single messages.
+   * Only a single message's failure counts as an attempt, and the worker then retries that message alone. A
+   * `RetryAfterError` delays the stream without shrinking the batch.
    *
    * Batch boundaries can change on redelivery, so deduplicate by message.
    */
@@ -406,16 +406,16 @@ export class Mainstem extends Reader {
   }
 
   /**
-   * Returns a route that calls a handler as `consume` does, for the [webhook](guides/webhooks.md)
-   * of the subscription with this name. The route verifies the signature, and responds when its work is done.
-   * It takes the same argument as `verifyWebhook`.
+   * Returns a route for the named subscription's [webhook](guides/webhooks.md). The route verifies each request's
+   * signature, calls the handler for the pending messages as `consume` does, and then responds. It takes the same
+   * argument as `verifyWebhook`.
    *
    * ```ts
    * const POST = mainstem.webhook("mailer", (order, { key }) => show([key, order]))
    * ```
    *
    * Create the route once rather than per request: without `timeoutSeconds`, its requests share one `concurrency`
-   * limit. A request that finds no free slot gets status 503, and Mainstem retries it.
+   * limit. A request that arrives when that limit is reached receives status 503, and Mainstem retries it.
    */
   webhook<T = unknown>(
     name: string,

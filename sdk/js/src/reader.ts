@@ -66,7 +66,7 @@ export interface ReadOptions extends Abortable {
    * Keeps the read going until the stream is closed. Use it for a feed that is open all day, such as a
    * [user's notifications](guides/notifications.md).
    *
-   * - The read also delivers to a hidden tab.
+   * - The read keeps delivering while the tab is hidden.
    * - It waits for a missing stream, and then reads it from its start. It does the same if the stream
    *   expires or is deleted later.
    * - It survives outages of any length, even if the `token` function fails or returns an expired token in the
@@ -94,7 +94,7 @@ export interface Batch<T> {
   upToDate: boolean
   /** Whether this is the last batch of a closed stream. */
   closed: boolean
-  /** The last batch has it if the writer has failed or died, so that the stream is incomplete. */
+  /** Set on the last batch if the writer failed or died, which means that the stream is incomplete. */
   closeReason?: "lease_expired"
 }
 
@@ -239,7 +239,7 @@ const endsWithWill = /* @__PURE__ */ new WeakSet<object>()
 /** With this header, a rule of the server neither creates a missing stream nor waits for it. */
 export const noRules = { "Stream-Rules": "none" }
 
-/** The client for browsers. It is small, because it only reads and stops streams. */
+/** The client for browsers. It only reads and stops streams, which keeps your bundle small. */
 export class Reader {
   protected readonly connection: Connection
   readonly #liveReads: LiveReads
@@ -471,14 +471,14 @@ export class Reader {
     return !!(await this.connection.stream(name, { method: "POST", headers, body }).catch(ignore(ClosedError)))
   }
 
-  /** Returns the URL of a stream at the first node. */
+  /** Returns a stream's URL on the first configured node. */
   url(name: string): string {
     return `${this.connection.nodes[0]}${this.connection.basePath}${escapeName(name)}`
   }
 
   /**
    * A `fetch` for the official client. It adds the token, fails over between nodes, and repairs broken responses. To
-   * avoid duplicates, it retries an append only if it has producer headers.
+   * avoid duplicates, it retries an append only if the request carries producer headers.
    */
   readonly fetch: typeof fetch = async (input, init) => {
     const request = new Request(input, init)

@@ -60,7 +60,7 @@ export interface LeaseOptions {
   leaseSeconds?: number | undefined
   /**
    * The last message of the stream if the writer dies or calls `fail`. Choose a JSON value that your readers
-   * show as an error. Without a will, they get a `WriterFailedError` after the last message.
+   * show as an error. Without a will, their reads throw a `WriterFailedError` after the last message.
    *
    * @defaultValue none.
    */
@@ -102,7 +102,7 @@ const backlogMax = 1024 * 1024
 // This header of a close tells a failure from a stop.
 const failure = { "Stream-Close-Reason": "lease_expired" }
 
-/** Writes one answer. `Mainstem.writer` creates it. End it with `close`, `fail`, `release` or `pipe`. */
+/** Writes one stream. `Mainstem.writer` creates it. End it with `close`, `fail`, `release` or `pipe`. */
 export class Writer<T = unknown> {
   /** The name of the stream. */
   readonly name: string
@@ -204,8 +204,8 @@ export class Writer<T = unknown> {
   }
 
   /**
-   * Appends a message only if the stream is empty, and returns whether it was. Use it if several servers
-   * might start the same answer: exactly one of them gets `true`. The other writers end.
+   * Appends a message only if the stream is empty, and returns whether it did. Use it if several servers might start
+   * the same answer: the call returns `true` on exactly one of them, and ends the writers on the others.
    *
    * ```ts
    * if (await writer.claim({ type: "start" })) {

@@ -3,7 +3,7 @@ import { MainstemError, shareWithCopies } from "../errors.ts"
 
 /**
  * Throw this from a consumer's handler to get its message again later, as a [timer](guides/timers.md) or after a
- * rate limit. Only that stream waits, and it occupies no slot meanwhile.
+ * rate limit. Only that stream waits, and it does not count towards `concurrency` meanwhile.
  *
  * ```ts
  * function checkRateLimit({ status, headers }: Response) {
@@ -12,8 +12,8 @@ import { MainstemError, shareWithCopies } from "../errors.ts"
  * ```
  *
  * `when` is a number of seconds, a `Date`, or the text of a `Retry-After` header. The delay is limited to 30 days. The
- * call counts as an attempt, but not as a failure, and `onError` does not get it. A past `Date` means at once. With
- * any other value that gives no positive delay, the call fails like any other.
+ * call counts as an attempt, but not as a failure, and is not reported to `onError`. A `Date` in the past retries at
+ * once. Any other value that is not a positive delay makes the call an ordinary failure.
  */
 export class RetryAfterError extends MainstemError {
   override name = "RetryAfterError"

@@ -57,15 +57,16 @@ export interface ConsumeOptions extends HandlerOptions {
    */
   wakeOn?: "append" | "close"
   /**
-   * The lease period, from 1 to 600: how long a dead worker's streams wait for another worker. A handler can run
-   * for longer, unless it blocks the event loop. An existing subscription keeps its lease period.
+   * How long a dead worker's streams wait for another worker, from 1 to 600 seconds. The worker renews its leases in
+   * the background, so a handler can run for longer, unless it blocks the event loop. An existing subscription keeps
+   * its lease period.
    *
    * @defaultValue `30`.
    */
   leaseSeconds?: number
   /**
-   * Stops the consumer. Running calls finish and are acknowledged. With `shared`, another process can take over the
-   * other streams at once. Without it, the handler first gets the remaining messages of the current append.
+   * Stops the consumer gracefully: running calls finish and are acknowledged. With `shared`, another process can take
+   * over the other streams at once. Without it, the consumer first delivers the rest of the current append.
    *
    * @defaultValue none.
    */
@@ -80,9 +81,9 @@ export interface BatchOptions extends ConsumeOptions {
    */
   batchSize?: number
   /**
-   * The maximum number of streams per call. Raise it if each stream has only a few messages. `concurrency` then
-   * counts calls. A call's streams share its timeout and its cancellation. After any error, also a
-   * `RetryAfterError`, each gets a call of its own.
+   * The maximum number of streams per call. Raise it if most streams contain only a few messages. `concurrency` then
+   * limits calls instead of streams, and all streams in a call time out or are cancelled together. If the call fails,
+   * even with a `RetryAfterError`, each stream is retried in a separate call.
    *
    * @defaultValue `1`.
    */

@@ -202,8 +202,9 @@ class Mainstem:
         yourself.
 
         Args:
-            will: The final message that the server appends if the writer dies. Readers get it in place of a
-                `WriterFailedError`. The limit is 4,096 bytes.
+            will: The final message that the server appends if the writer dies. Choose a value that your readers treat
+                as an error. Without a will, their reads raise `WriterFailedError` after the last message. The limit is
+                4,096 bytes.
             lease_seconds: The duration of the writer's [lease](guides/leases.md), which background heartbeats renew.
                 When the lease expires, the server appends the will and closes the stream.
 
@@ -248,9 +249,9 @@ class Mainstem:
 
         Concurrent calls for different streams [share requests](http-api.md#append-to-many-streams).
 
-        Concurrent calls for one stream are batched in call order. If a call fails, those queued behind it fail too. But
-        a call fails alone if its condition is false, its message is too large, or an argument is invalid. A cancelled
-        call may still store its message.
+        Concurrent calls for one stream are batched in call order. To preserve that order, a failed call also fails the
+        calls that are queued behind it. The exceptions are a false condition, an oversized message and an invalid
+        argument, which fail only their own call. A cancelled call may still store its message.
 
         Args:
             id: A [message ID](http-api.md#message-ids) of up to 1,024 bytes. Streams remember IDs for up to seven
@@ -268,12 +269,12 @@ class Mainstem:
             create: With `True`, the append [creates the stream](http-api.md#create-on-append) if it is missing. With
                 `None`, a missing stream raises `NotFoundError`, unless a [rule](guides/rules.md) with
                 `create_on_append` creates it. With `False`, it raises even if such a rule exists.
-            ttl_seconds: The TTL of the stream if this call creates it. It needs `create=True`.
+            ttl_seconds: The TTL of the stream if this call creates it. Requires `create=True`.
             checkpoint: Names this message's position, so that a [read can start there](#checkpoint-of-messages).
             labels: Labels to update atomically with the append.
             headers: Extra headers for this call's request, such as a [condition](http-api.md#conditions) or
-                `Stream-Seq`. If the condition fails, this call raises `ConflictError`, and the calls behind it
-                continue.
+                `Stream-Seq`. If the condition fails, this call raises `ConflictError`, but the calls that are queued
+                behind it continue.
 
                 Your own [producer headers](concepts.md#safe-retries) override the client's. Pass all three.
         """
@@ -657,8 +658,9 @@ class Mainstem:
         """Deletes a stream. A missing stream is not an error.
 
         Args:
-            key: The key of the last message that you have handled. The call then never removes a later message: it
-                only trims a stream that has one, and leaves a stream alone that was deleted and recreated.
+            key: The key of the last message that you have handled. If later messages exist, the call keeps them, and
+                only trims the stream through this key. If the stream has been deleted and recreated, the call does not
+                touch it.
         """
         request = Request("DELETE", self._connection.path_of(name))
         if key is not None:
@@ -779,14 +781,15 @@ class Mainstem:
 
         [If the handler raises an exception](guides/subscriptions.md#if-the-handler-fails), the message is retried.
 
-        It runs until `stop` is set, and survives outages. It raises an error if the token is rejected, or if the
-        subscription is deleted or has other patterns, another type or another `wake_on`. To change its patterns, run
-        `mainstem subscription set-patterns`.
+        It runs until `stop` is set, and survives outages. It raises an error if the token is rejected, if the
+        subscription is deleted, or if it already exists with different patterns, type or `wake_on`. To change its
+        patterns, run `mainstem subscription set-patterns`.
 
         With `shared` or `timeout_seconds`, an async handler is cancelled if it times out or its lease is lost. The
         blocking client calls the handler in threads, which cannot be cancelled. If a call is still running five seconds
-        later, the consumer continues without it, so it can overlap with its retry. Without these options, the stream
-        waits for the call in this process, unless the cursor has passed its message, as after a skip.
+        later, the consumer continues without it, so it can overlap with its retry. Without these options, this process
+        waits for the call before it continues with that stream, unless the cursor has moved past the message, for
+        example after a skip.
 
         Args:
             exclude: One or more patterns of streams to leave out.
@@ -799,14 +802,14 @@ class Mainstem:
                 a time, so its messages stay in order. Without this option, one process works while the others stand by.
             timeout_seconds: The time limit for one handler call. A call that exceeds it counts as a failed
                 attempt.
-            lease_seconds: The lease period, from 1 to 600: how long a dead worker's streams wait for another worker. A
-                handler can run for longer, unless it blocks the event loop. An existing subscription keeps its lease
-                period.
+            lease_seconds: How long a dead worker's streams wait for another worker, from 1 to 600 seconds. The worker
+                renews its leases in the background, so a handler can run for longer, unless it blocks the event loop.
+                An existing subscription keeps its lease period.
             on_error: Receives non-fatal errors, such as a handler error, an outage or a lost lease. Its second argument
                 is the `MessageInfo` for a handler error, and otherwise `None`. By default, the error goes to the logger
                 `mainstem.consumer`.
-            stop: Stops the consumer. Running calls finish and are acknowledged. With `shared`, another process can take
-                over the other streams at once. Without it, the handler first gets the remaining messages of the
+            stop: Stops the consumer gracefully: running calls finish and are acknowledged. With `shared`, another
+                process can take over the other streams at once. Without it, the consumer first delivers the rest of the
                 current append.
 
                 Cancelling the task has the same effect, and cancelling it again also cancels the handler. The blocking
@@ -845,19 +848,20 @@ class Mainstem:
         await mainstem.consume_batches("totals", "orders/*", store)
         ```
 
-        If a call fails, `on_error` gets the error without an info, and the worker retries with half as many messages
-        until one fails alone. After a timeout, it goes straight to single messages. Only the failure of a single
-        message counts as an attempt, and the worker then retries that message alone. A `RetryAfterError` delays the
-        stream, and does not shrink the batch.
+        If a call fails, the worker cannot tell which message was at fault. It reports the error to `on_error` without a
+        `MessageInfo`, and halves the batch until a single message fails. After a timeout, it goes straight to single
+        messages. Only a single message's failure counts as an attempt, and the worker then retries that message alone.
+        A `RetryAfterError` delays the stream without shrinking the batch.
 
         Batch boundaries can change on redelivery, so deduplicate by message.
 
         Args:
             exclude: As in [`Mainstem.consume`](#mainstemconsume).
             batch_size: The maximum number of messages per call.
-            streams_per_call: The maximum number of streams per call, each in order. Raise it if each stream has only a
-                few messages. `concurrency` then counts calls. A call's streams share its timeout and its cancellation.
-                After any error, also a `RetryAfterError`, each gets a call of its own.
+            streams_per_call: The maximum number of streams per call, each in order. Raise it if most streams contain
+                only a few messages. `concurrency` then limits calls instead of streams, and all streams in a call time
+                out or are cancelled together. If the call fails, even with a `RetryAfterError`, each stream is retried
+                in a separate call.
             start: As in [`Mainstem.consume`](#mainstemconsume).
             wake_on: As in [`Mainstem.consume`](#mainstemconsume).
             concurrency: As in [`Mainstem.consume`](#mainstemconsume).
@@ -889,7 +893,7 @@ class Mainstem:
         seconds: float = 20,
         on_error: OnError | None = None,
     ) -> Callable[[bytes | str, str | None], Coroutine[Any, Any, int]]:
-        """Returns a function that calls a handler as `consume` does, for the webhook of the subscription `name`.
+        """Returns a function that serves a subscription's webhook, and calls the handler as `consume` does.
 
         Pass it the body and the signature of each [request](guides/webhooks.md), as for
         `verify_webhook`. When its work is done, it returns the status for your response.
@@ -904,7 +908,8 @@ class Mainstem:
         ```
 
         Create the function once rather than per request: without `timeout_seconds`, its requests share one
-        `concurrency` limit. A request that finds no free slot gets status 503, and Mainstem retries it.
+        `concurrency` limit. A request that arrives when that limit is reached receives status 503, and Mainstem retries
+        it.
 
         Args:
             concurrency: As in [`Mainstem.consume`](#mainstemconsume).

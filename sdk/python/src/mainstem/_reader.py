@@ -67,11 +67,11 @@ class Batch:
     offset: str
     """The offset after the last message."""
     up_to_date: bool
-    """The batch reaches the current end of the stream."""
+    """Whether the batch reaches the current end of the stream."""
     closed: bool
-    """The stream is closed, and this is its last batch."""
+    """Whether this is the last batch of a closed stream."""
     close_reason: str | None = field(default=None, compare=False)
-    """Is `"lease_expired"` in the last batch of a stream whose writer has failed or died."""
+    """`"lease_expired"` on the last batch if the writer failed or died, so that the stream is incomplete."""
     _ends_with_will: bool = field(default=False, compare=False, repr=False)
 
 
@@ -98,7 +98,7 @@ class StreamInfo:
     next_index: int | None
     """The index of the next message, unless the stream has no indexes."""
     closed: bool
-    """The stream takes no more messages."""
+    """Whether the stream is closed, so that it accepts no more messages."""
     labels: dict[str, str] = field(default_factory=dict, compare=False)
     """The [labels](http-api.md#labels). Only `info` returns them."""
     close_reason: str | None = field(default=None, compare=False)

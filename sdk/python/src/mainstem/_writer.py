@@ -132,9 +132,9 @@ class Writer:
         ```
 
         A writer sends its first message at once. Messages written while a request is in flight are batched into the
-        next one. A message that you do not await can wait 20 ms to share a request with other writers. If a client's
-        writers together need more than 1,000 requests per second, it can wait up to half a second. Use more processes
-        if this delay matters.
+        next one. A message that you do not await can be delayed by 20 ms, so that it shares a request with other
+        writers' messages. If a client's writers together need more than 1,000 requests per second, this delay grows to
+        as much as half a second. Use more processes if this delay matters.
 
         Args:
             checkpoint: Names this message's position, so that a [read can start there](#checkpoint-of-messages).
@@ -159,7 +159,8 @@ class Writer:
     async def claim(self, message: object) -> bool:
         """Appends a message only if the stream is empty, and returns whether it did.
 
-        Use it if several processes can start the same work: only one gets `True`, and the other writers end.
+        Use it if several processes can start the same work: the call returns `True` in exactly one of them, and ends
+        the writers in the others.
 
         ```python
         if await writer.claim({"worker": worker_id}):

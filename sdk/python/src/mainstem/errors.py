@@ -102,10 +102,10 @@ class InvalidRequestError(MainstemError):
 class RetryAfterError(MainstemError):
     """Raise this in a consumer's handler to get its message again later, as a [timer](guides/timers.md) does.
 
-    Only that stream waits, and it occupies no slot meanwhile. `seconds` is a number, a `timedelta`, an aware
-    `datetime`, or the text of a `Retry-After` header. The delay is limited to 30 days. The call counts as an attempt,
-    but not as a failure, and `on_error` does not get it. A past `datetime` means at once. With any other value that
-    gives no positive delay, the call fails like any other.
+    Only that stream waits, and it does not count towards `concurrency` meanwhile. `seconds` is a number, a `timedelta`,
+    an aware `datetime`, or the text of a `Retry-After` header. The delay is limited to 30 days. The call counts as an
+    attempt, but not as a failure, and is not reported to `on_error`. A `datetime` in the past retries at once. Any
+    other value that is not a positive delay makes the call an ordinary failure.
     """
 
     def __init__(self, seconds: float | timedelta | datetime | str | None) -> None:

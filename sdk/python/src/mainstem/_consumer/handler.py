@@ -32,7 +32,7 @@ class MessageInfo:
     """An idempotency key that is stable across redeliveries and unique within the cluster.
     """
     up_to_date: bool
-    """This was the last message of the stream when the consumer read it."""
+    """Whether this was the last message of the stream when the consumer read it."""
 
     @property
     def appended_at(self) -> datetime:
