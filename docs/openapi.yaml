@@ -151,7 +151,8 @@ paths:
       summary: Append to a stream, or close it
       description: 'Content-Type must be the type of the stream. The body can be empty with Stream-Closed or Stream-Lease.
         After 503 OUTCOME_UNKNOWN or a lost response, the append may be stored: retry it only with a message ID, the
-        three producer headers or a condition. Needs the scope `append`.'
+        three producer headers or a condition. Needs the scope `append`, or `append-only` unless it closes the
+        stream or changes its lease.'
       parameters:
         - name: Producer-Id
           in: header
@@ -575,7 +576,7 @@ paths:
       tags: [streams]
       summary: Append to many streams
       description: Each part is an append with its own checks and result. The request is no transaction. Send a part that
-        has failed again as a single append. Needs the scope `append`.
+        has failed again as a single append. Needs the scope `append` or `append-only`.
       requestBody:
         required: true
         content:
@@ -2105,7 +2106,8 @@ components:
       name: Stream-Labels
       in: header
       description: Changes labels, in the form of a query such as `title=Caf%C3%A9&state=running`. An empty value removes
-        its key, and other keys stay. A stream has up to 1024 bytes of labels, without escapes. Needs the scope `append`.
+        its key, and other keys stay. A stream has up to 1024 bytes of labels, without escapes. Needs the scope `append`
+        or `append-only`.
         A PUT of an existing stream and a repeated append change none.
       schema: {type: string, minLength: 2}
     Stream-Lease:
@@ -2658,7 +2660,7 @@ components:
       properties:
         name: {type: string}
         max: {type: integer, description: What the client can use if it is alone.}
-        setting: {type: string}
+        setting: {type: string, description: 'The setting of the limit, or `set by its key or grant`.'}
     Grant:
       type: object
       required: [actions, streams]
