@@ -43,7 +43,8 @@ interface ListPage {
 /** An event of a live listing. "lost" means that the connection has failed. */
 type FolderEvent =
   | { kind: "listing"; data: ListPage }
-  | { kind: "stream" | "folder" | "deleted"; data: Entry }
+  | { kind: "stream"; data: Entry }
+  | { kind: "deleted"; data: Entry }
   | { kind: "lost"; data?: undefined }
 
 interface Usage {
@@ -52,6 +53,12 @@ interface Usage {
   size_bytes: number
   last_write_at?: string
   quota?: Quota
+}
+
+interface UsagePage {
+  usage: Usage
+  folders: Usage[]
+  next?: string
 }
 
 interface Quota {

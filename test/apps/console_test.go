@@ -69,6 +69,18 @@ func TestConsoleShowsBacklogsAndPausesSubscriptions(t *testing.T) {
 	startConsole(t, "subscriptions.mjs", harness.StartCluster(t, 1)).waitPassed(t)
 }
 
+func TestConsoleExplainsDeadWorkersAndWaits(t *testing.T) {
+	tiers.Require(t, tiers.Release)
+	harness.Parallel(t, harness.Busy)
+	startConsole(t, "workers.mjs", harness.StartCluster(t, 1)).waitPassed(t)
+}
+
+func TestConsoleFindsSortsAndMeasuresStreams(t *testing.T) {
+	tiers.Require(t, tiers.Release)
+	harness.Parallel(t, harness.Busy)
+	startConsole(t, "lists.mjs", harness.StartCluster(t, 1)).waitPassed(t)
+}
+
 func TestConsoleOpensTheManual(t *testing.T) {
 	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)

@@ -1,4 +1,4 @@
-// The subscriptions of consumer groups: dead workers, lag, a hung call, a pause and lost data.
+// The subscriptions of consumer groups: dead workers, lag, a running call, a pause and lost data.
 import assert from "node:assert/strict"
 import { sleep } from "../expect.mjs"
 import { adminToken, click, enter, finish, inspect, mainstem, nodes, open, page, see, seeRow, send, texts } from "./browser.mjs"
@@ -21,7 +21,7 @@ await page.goto(`${nodes[0]}/ui/#/subscriptions`)
 await seeRow(/^mailer consumer · orders\/\* Active 1 worker – None/)
 await send("POST", "orders/a", [3])
 await send("PUT", "orders/b", [1, 2, 3, 4, 5])
-await seeRow(/^mailer .* No workers No worker has taken work for \d+ \w+\. 2 streams /)
+await seeRow(/^mailer .* No workers No worker has taken work for \w+\. 2 streams /)
 await see("1 subscription needs attention")
 await seeNoWakes()
 await inspect("subscriptions")
@@ -54,14 +54,14 @@ await inspect("health with a notice")
 // A pause and a resume do not hide the dead worker.
 await open("subscription/mailer", "No workers")
 await click("Pause mailer")
-await see("All its workers are absent", ".banner")
+await see("It has no workers", ".banner")
 await seeRow(/^pod pod\/1 Absent 0 /)
 await click("Resume mailer")
 await page.getByRole("button", { name: "Pause mailer" }).waitFor()
 assert.deepEqual(await texts(".facts .badge"), ["No workers"])
 await click("Pause mailer")
 await see("Paused for", ".banner")
-await open("subscriptions", "All its workers are absent")
+await open("subscriptions", "It has no workers")
 assert.doesNotMatch(await page.innerText("main"), /No worker has taken/)
 assert.deepEqual((await work("mailer")).streams, [])
 await open("home", /Subscription mailer Paused for/)
@@ -76,7 +76,7 @@ await mainstem("subscription", "delete", "mailer", "--force", "--yes")
 
 // Timers are no backlog and no problem. They come after the pending streams, by their due time.
 await subscribe("remind", undefined, { patterns: ["trials/*", "carts/*"], exclude: ["carts/test"], lease_ttl_ms: 600_000 })
-const days = { "carts/a": 20.5, "trials/b": 3.5 }, patterns = "carts/*, trials/* except carts/test"
+const days = { "carts/a": 20.7, "trials/b": 3.5 }, patterns = "carts/*, trials/* except carts/test"
 for (const name of Object.keys(days)) await send("PUT", name, [1, 2, 3])
 const timers = (await work("remind", { max_streams: 2 })).streams
 await work("remind", { max_streams: 0,
@@ -86,7 +86,7 @@ await send("PUT", "trials/c", [1])
 await open("subscription/remind", "2 waiting timers")
 await see(patterns, ".facts")
 assert.deepEqual(await texts("[aria-label=Streams] tbody tr"),
-  ["trials/c01 messagePending", "trials/b03 messagesWaiting, due in 3 d", "carts/a03 messagesWaiting, due in 20 d"])
+  ["trials/c01 messagePending", "trials/b03 messagesWaiting, due in 3 d 12 h", "carts/a03 messagesWaiting, due in 21 d"])
 assert.deepEqual(await texts(".banner:not(:empty)"), [])
 await inspect("subscription with timers")
 await open("stream/carts/a?details=Subscriptions", "3 messages received")
@@ -98,7 +98,7 @@ await open("subscriptions", "No subscriptions")
 await subscribe("audit", "visits/*")
 await send("PUT", "visits/1", "0123456789", { "Content-Type": "text/plain", "Stream-TTL": 1 })
 await seeRow(/^audit .* A TTL or retention removed 10 B of unhandled data/)
-await open("subscription/audit", /This affected 1 stream, most recently/)
+await open("subscription/audit", /most recently .* ago.*raise the TTL/)
 await open("home", /Subscription audit A TTL or retention removed 10 B/)
 
 // A failing stream comes before a running one, and both before a longer backlog.
@@ -108,8 +108,7 @@ await send("PUT", "photos/bad", [1, 2, 3])
 const { stream, lease } = (await work("resize", { max_streams: 2 })).streams.find((batch) => batch.stream === "photos/bad")
 await work("resize", { max_streams: 0, acks: [{ stream, lease, next_index: 1, error: "not an image" }] })
 for (let i = 0; i < 101; i++) await send("PUT", `photos/${i}`, Array(i + 1).fill(0))
-await page.clock.setSystemTime(Date.now() + 6 * 60_000)
-await open("subscription/resize", /A handler call has been running for \d+ min/)
+await open("subscription/resize", "The handler is failing on 1 stream")
 await seeRow(/^photos\/hung 0 1 message Running on pod\/1 /)
 await seeRow(/^photos\/bad 1 2 messages (Retry|Waiting for a worker).* 1 not an image$/)
 assert.deepEqual((await texts("[aria-label=Streams] td a")).slice(0, 4), ["photos/bad", "photos/hung", "photos/100", "photos/99"])
@@ -118,7 +117,7 @@ await inspect("subscription with stuck streams")
 
 await subscribe("quiet", "none/*")
 await subscribe("late", "orders/*", { lease_ttl_ms: 1000 })
-await open("subscriptions", "2 subscriptions need attention")
+await open("subscriptions", "3 subscriptions need attention")
 await open("subscriptions", "late") // The order is set when the page opens.
-assert.deepEqual(await texts("td strong a"), ["resize", "late", "audit", "quiet"])
+assert.deepEqual(await texts("td strong a"), ["audit", "resize", "late", "quiet"])
 await finish()

@@ -35,8 +35,8 @@ const amount = (sum) => `${count(sum.deleted, "stream")} (${bytes(sum.size_bytes
 const forks = (sum) => sum.with_forks > 0 &&
   ` Forks keep the data of ${count(sum.with_forks, "stream")}, unless you erase the folder.`
 
-/** @param {string} prefix */
-export async function deleteFolder(prefix) {
+/** @param {string} prefix @param {() => unknown} deleted is called when the streams are gone */
+export async function deleteFolder(prefix, deleted) {
   const found = await preview(prefix), status = h("div.stack", { role: "status" })
   const effect = [`This deletes ${found.next ? "more than " : ""}${amount(found)} in the folder and its subfolders.`,
     " You cannot undo it.", forks(found)]
@@ -55,6 +55,7 @@ export async function deleteFolder(prefix) {
     showProgress({ ...found, deleted: 0 })
     const query = { prefix, ...(erase && { erase: true }), ...(block && { block: BLOCK_SECONDS }) }
     const sum = await deletePages(query, showProgress)
+    deleted()
     // A fork in the folder no longer keeps data, so only a new dry run has the final number.
     const kept = !erase && sum.with_forks > 0 && forks(await preview(prefix).catch(() => sum))
     fill(status)

@@ -63,15 +63,17 @@ export const field = (label, attributes, hint) =>
 export const search = (label, oninput, value) =>
   h("input.grow", { type: "search", "aria-label": label, placeholder: label, oninput, value })
 
-// displayName decodes the characters outside of ASCII in a name, unless the result could look like another name.
-// The rules are those of the function with the same name in cmd/mainstem/cli.
+// displayName decodes a name, unless the result could look like another name. Outside of ASCII, the rules are those of
+// the function with the same name in cmd/mainstem/cli. A space stays escaped where a reader would miss it: at the edge
+// of a segment, and beside another one. %2F, %25 and %5C stay too.
+const readableASCII = /(?<=[^/])(?<!%20)%20(?!%20)(?=[^/])|%(2[23]|3[CEF]|5[BDE]|60|7[B-D])/g
 const ambiguous = new RegExp([/[\p{C}\p{Z}\p{DI}\uFFFD\u2800\u2044\u2215\u2571\u29F8]|(^|[^\p{L}\p{M}])\p{M}/u,
   /\p{sc=Latn}[\p{sc=Cyrl}\p{sc=Grek}]|[\p{sc=Cyrl}\p{sc=Grek}]\p{sc=Latn}/u,
   /[\p{sc=Hebr}\p{sc=Arab}]\P{L}*\p{N}/u].map((part) => part.source).join("|"), "u")
 export function displayName(name) {
   try {
-    const text = name.replace(/(%[89A-F][0-9A-F])+/g, (escaped) => decodeURIComponent(escaped))
-    return ambiguous.test(text) || text !== text.normalize("NFKC") ? name : text
+    const text = name.replace(/(%[89A-F][0-9A-F])+/g, decodeURIComponent).replace(readableASCII, decodeURIComponent)
+    return ambiguous.test(text.replaceAll(" ", "_")) || text !== text.normalize("NFKC") ? name : text
   } catch {
     return name // The bytes are not UTF-8.
   }
@@ -141,12 +143,15 @@ export function dialog(title, fields, action, submit, style = "primary") {
   return element
 }
 
-// confirmByName is the dialog for actions that cannot be undone. Characters outside of ASCII match their escapes.
+// confirmByName is the dialog for actions that cannot be undone. A character matches its escape.
 export function confirmByName(action, name, effect, submit, fields, status) {
-  const escaped = (text) => text.toWellFormed().replace(/\P{ASCII}+/gu, encodeURIComponent)
-  const oninput = ({ target }) => (confirm.disabled = escaped(target.value) !== escaped(name))
+  const escaped = (text) => text.toWellFormed().replace(/[^/%]+/gu, encodeURIComponent), hint = h("small", { "aria-live": "polite" })
+  const oninput = ({ target: { value } }) => {
+    confirm.disabled = ![value, value.trim()].some((typed) => escaped(typed) === escaped(name))
+    refill(hint, confirm.disabled && value && `This does not match ${name} yet, so the button stays disabled.`)
+  }
   const element = dialog(`${action} ${name}`, [h("p.muted", effect), fields,
-    field(`Type ${name} to confirm`, { oninput }), status], action, submit, "danger")
+    field(`Type ${name} to confirm`, { oninput }), hint, status], action, submit, "danger")
   const confirm = element.querySelector(".danger")
   confirm.disabled = true
   return element

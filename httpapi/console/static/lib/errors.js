@@ -3,6 +3,7 @@
 const NO_POSITION = "The stream has no such position. To see the offset of a message, select its time."
 const NO_STREAM = "The stream does not exist. It may have been deleted, or have expired."
 const REMOVED = "The messages at this position were removed."
+export const RESERVED = "__ds is a reserved name, which the API of subscriptions uses. Choose another name."
 const NO_KEY = "The key of this tab is no longer valid. Sign out under Access, and sign in again."
 
 /** The key is a reason, or the header that is malformed. @type {Record<string, string | undefined>} */
@@ -12,6 +13,7 @@ const TEXTS = {
   CONDITION_FAILED: "A stream with this name exists already. Choose another name.", // Only a creation has a condition.
   PATH_SOFT_DELETED: "A deleted stream keeps this name until its forks are deleted too. Choose another name.",
   FOLDER_BLOCKED: "The folder was deleted, and is still blocked for new streams. Choose another folder.",
+  RESERVED,
   INVALID_OFFSET: NO_POSITION, FOREIGN_OFFSET: NO_POSITION, FORK_OFFSET_BEYOND_TAIL: NO_POSITION, "Stream-Earliest-Offset": NO_POSITION,
   TRIMMED: REMOVED, ERASED: REMOVED, COMPACTED: REMOVED,
   NO_CREDENTIALS: NO_KEY, BAD_CREDENTIALS: NO_KEY, CREDENTIALS_EXPIRED: NO_KEY,

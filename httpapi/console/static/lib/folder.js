@@ -1,16 +1,17 @@
 // @ts-check
-// The live listing of a folder, and its usage.
-import { getStreams, listStreams, request } from "./api.js"
+// The live listing of a folder.
+import { listStreams, request } from "./api.js"
 import { liveSignal } from "./connection.js"
 import { sleep } from "./dom.js"
 
-const ENTRIES_MAX = 200, COUNTED_PAGES_MAX = 10, EVENT_BYTES_MAX = 1 << 20, SILENCE_TIMEOUT = 35_000
+const ENTRIES_MAX = 200, RELOAD_PAUSE = 500, EVENT_BYTES_MAX = 1 << 20, SILENCE_TIMEOUT = 35_000
 
 /**
  * followFolder passes events to receive until signal ends. EventSource cannot send a key in a header.
  * @param {any} query @param {AbortSignal} signal @param {(event: FolderEvent) => unknown} receive
+ * @param {() => unknown} [caughtUp] is called after the events that have arrived together
  */
-export async function followFolder(query, signal, receive) {
+export async function followFolder(query, signal, receive, caughtUp) {
   for (; !signal.aborted; await sleep(2000)) {
     if (liveSignal().aborted) continue
     const done = new AbortController(), open = AbortSignal.any([signal, liveSignal(), done.signal]), utf8 = new TextDecoder()
@@ -27,6 +28,7 @@ export async function followFolder(query, signal, receive) {
           size += size < 0 ? 1 : data.length
           await receive(/** @type {FolderEvent} */ ({ kind, data: JSON.parse(data) }))
         }
+        await caughtUp?.()
         if (size > EVENT_BYTES_MAX) break // The pause limits the cost of a very busy folder.
       }
     } catch {
@@ -45,56 +47,58 @@ export class Listing {
   /** @param {string} prefix @param {{after: string, name: string}} start @param {AbortSignal} signal */
   constructor(prefix, start, signal, label = "") {
     this.query = { prefix, ...(label ? { label } : { delimiter: "/" }), actions: true, limit: 100 }
+    this.label = label
     this.start = start
     this.signal = signal
   }
 
-  /** @param {ListPage} [first] the first page, if it is known */
-  async load(first) {
-    const { after } = this.start, isUsable = first && !after && (!first.next || first.streams.length || first.prefixes)
+  async load() {
     /** @type {ListPage} */
-    const page = isUsable ? first : await listStreams({ ...this.query, after }, this.signal)
+    const page = await listStreams({ ...this.query, after: this.start.after }, this.signal)
     const all = [...page.streams, ...(page.prefixes ?? []).map((name) => ({ name, folder: true }))]
     this.entries = new Map(all.map((entry) => [entry.name, entry]))
     this.next = page.next ? { after: page.next, name: [...this.entries.keys()].sort().pop() ?? "" } : undefined
   }
 
-  /** @param {() => void} changed */
-  follow(changed) {
-    followFolder(this.query, this.signal, async ({ kind, data }) => {
-      const { entries, next } = this
+  /**
+   * follow keeps the page current. It follows the streams of all subfolders, because the events of a listing with a
+   * delimiter do not report the growth of a folder.
+   * @param {() => void} changed @param {(event: FolderEvent, folder?: string) => void} observe gets each event
+   */
+  follow(changed, observe) {
+    const { prefix } = this.query
+    let needsLoad = false
+    const receive = (/** @type {FolderEvent} */ event) => {
+      const { kind, data } = event, folder = data && "name" in data ? this.#folderOf(data.name) : undefined
       this.isLive = kind !== "lost"
-      if (kind === "listing") await this.load(data)
-      else if (kind === "deleted") entries.delete(data.name)
-      else if (data && data.name > this.start.name && !(next && data.name > next.name)) {
-        entries.set(data.name, { ...data, folder: kind === "folder" })
-      }
-      if (this.entries.size > ENTRIES_MAX || (kind === "deleted" && next && !entries.size)) await this.load()
+      if (kind === "stream") this.#put(folder && !this.label ? { name: folder, folder: true } : data)
+      if (kind === "deleted" && (!folder || this.label)) this.entries.delete(data.name)
+      // Only the server knows whether a folder has lost its last stream.
+      const mayLackEntries = kind === "deleted" && (this.entries.has(folder ?? "") || (this.next && !this.entries.size))
+      needsLoad ||= Boolean(kind === "listing" || mayLackEntries || this.entries.size > ENTRIES_MAX)
+      observe(event, folder)
       changed()
+    }
+    followFolder({ prefix, ...(this.label && { label: this.label }), actions: true, limit: 1 }, this.signal, receive, async () => {
+      if (!needsLoad) return
+      await this.load()
+      needsLoad = false
+      changed()
+      await sleep(RELOAD_PAUSE)
     })
   }
-}
 
-/**
- * measure adds up the usage of a prefix and of its folders. Unless all is set, it can stop early.
- * @param {string} prefix @param {boolean} all @param {AbortSignal} signal
- */
-export async function measure(prefix, all, signal) {
-  /** @type {Map<string, Usage>} */
-  const folders = new Map()
-  let total, last, after = ""
-  for (let pages = 0; !pages || (after && (all || pages < COUNTED_PAGES_MAX)); pages++) {
-    const page = await getStreams({ prefix, usage: true, after }, signal)
-    total = add(page.usage, total)
-    for (const folder of page.folders) folders.set((last = folder.name), add(folder, folders.get(folder.name)))
-    after = page.next
+  /** @param {string} name */
+  #folderOf(name) {
+    const slash = name.indexOf("/", this.query.prefix.length)
+    return slash < 0 ? undefined : name.slice(0, slash + 1)
   }
-  return { total, folders, isPartial: Boolean(after), partialFolder: after && last }
-}
 
-/** @type {(a: Usage, b?: Usage) => Usage} */
-const add = (a, b) => !b ? a : { ...(writtenAt(a) > writtenAt(b) ? a : b),
-  streams: a.streams + b.streams, size_bytes: a.size_bytes + b.size_bytes }
+  /** @param {Entry} entry */
+  #put(entry) {
+    if (entry.name > this.start.name && !(this.next && entry.name > this.next.name)) this.entries.set(entry.name, entry)
+  }
+}
 
 /** @param {Entry} entry */
 export const writtenAt = (entry) => Date.parse(entry.last_write_at ?? entry.created_at ?? "") || 0

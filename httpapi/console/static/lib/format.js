@@ -11,13 +11,26 @@ export function bytes(n) {
   return `${number(n / 1024 ** power)} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`
 }
 
+const TIME_UNITS = [[86400, "d"], [3600, "h"], [60, "min"], [1, "s"]]
+
 export function duration(seconds) {
   if (seconds == null) return
-  const [size, unit] = [[86400, "d"], [3600, "h"], [60, "min"], [1, "s"]].find(([s]) => seconds >= s) ?? [0.001, "ms"]
+  const [size, unit] = TIME_UNITS.find(([s]) => seconds >= s) ?? [0.001, "ms"]
   return `${number(seconds / size)} ${unit}`
 }
 
-export const wholeDuration = (seconds) => duration(seconds)?.replace(/\.\d/, "")
+// wholeDuration rounds to whole units. Below ten of them, that would be too coarse, so it adds the next unit: "1 h 57 min".
+export function wholeDuration(seconds) {
+  if (!(seconds >= 1)) return duration(seconds)
+  const [step] = TIME_UNITS.find(([size]) => seconds >= 10 * size) ?? [1]
+  let rest = Math.round(seconds / step) * step
+  return TIME_UNITS.flatMap(([size, unit]) => {
+    const n = Math.floor(rest / size)
+    rest %= size
+    return n ? `${number(n)} ${unit}` : []
+  }).join(" ")
+}
+
 export const expiry = (stream) => duration(stream.ttl_seconds) ?? relative(stream.expires_at)
 
 export function relative(time) {

@@ -11,7 +11,7 @@ import { bytes, curl, duration, expiry, quote, relative } from "../lib/format.js
 import { isJSON } from "../lib/messages.js"
 import { getSubscription, subscriptionLink, subscriptionState } from "../lib/subscription.js"
 import { Tail } from "../lib/tail.js"
-import { breadcrumbs, createAndOpen, createStream, deleteStream, stateBadge } from "./streams.js"
+import { breadcrumbs, createAndOpen, createStream, deleteStream, folderOf, stateBadge } from "./streams.js"
 
 const DOWNLOAD_BYTES_MAX = 256 << 20
 
@@ -65,7 +65,7 @@ export default async function stream({ place, signal, poll }) {
       may("create") && button("Fork", () => fork(s)),
       mayHere("delete") && !s.compact && button("Trim", () => trim(s), "danger"),
       mayHere("close") && !s.closed && closeButton,
-      mayHere("delete") && button("Delete", () => deleteStream(s.name), "danger")),
+      mayHere("delete") && button("Delete", () => deleteStream(s.name, () => go(`#/streams/${folderOf(s.name)}`)), "danger")),
     failureAlert, banner, conversationAlert, conversation.element,
     mayHere("append") && !s.closed ? h("div.split", tail.element, appendCard) : tail.element,
     h("div.card", h("div.bar", tabSwitch), details),
