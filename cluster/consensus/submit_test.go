@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,6 +15,7 @@ import (
 
 	"mainstem/cluster"
 	"mainstem/cluster/clustertest"
+	"mainstem/stream"
 	"mainstem/test/tiers"
 )
 
@@ -59,6 +61,30 @@ func TestBatchLimits(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestCommandsOfOneCallShareAnEntryAndFailAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := options()
+		o.Config = func(_ string, cfg *cluster.Config) { cfg.MaxBatchCommands = 2 }
+		m := clustertest.Of(t, 3, o).Follower()
+		submit(t, m, "first")
+		current(t, m)
+		before := m.Machine.(*clustertest.Counter).Entries()
+		var isRejected [4]bool
+		commands := []stream.Command{command("a"), stream.Append{Name: "not a name"}, command("b"), command("c")}
+		m.SubmitAll(t.Context(), commands, func(i int, r stream.Result, err error) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			isRejected[i] = r.Rejection != nil
+		})
+		current(t, m)
+		got, entries := logOf(m), m.Machine.(*clustertest.Counter).Entries()-before
+		if isRejected != [4]bool{1: true} || !slices.Equal(got, []string{"first", "a", "b", "c"}) || entries != 1 {
+			t.Fatalf("got the rejections %v, and the log %q in %d new entries", isRejected, got, entries)
+		}
+	})
 }
 
 func TestLargeCommandPassesThroughFollower(t *testing.T) {
