@@ -3,11 +3,12 @@ package subscriptions
 import (
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"mainstem/httpapi/admit"
-	"mainstem/httpapi/body"
 	"mainstem/httpapi/request"
+	"mainstem/internal/jsonfields"
 	"mainstem/stream"
 	"mainstem/stream/subs"
 )
@@ -22,26 +23,71 @@ const (
 
 // fetchRequest is the body of a fetch.
 type fetchRequest struct {
-	Worker       string     `json:"worker"`
-	Seq          uint64     `json:"seq"`
-	Acks         []leaseAck `json:"acks"`
-	MaxStreams   int        `json:"max_streams"`
-	MaxMessages  uint64     `json:"max_messages"`
-	WholeAppends bool       `json:"whole_appends"`
-	Wait         uint32     `json:"wait_ms"`
-	Exclusive    bool       `json:"exclusive"`
-	Stop         bool       `json:"stop"`
-	Token        string     `json:"token"`
+	Worker       string
+	Seq          uint64
+	Acks         []leaseAck
+	MaxStreams   int
+	MaxMessages  uint64
+	WholeAppends bool
+	Wait         uint32
+	Exclusive    bool
+	Stop         bool
+	Token        string
+}
+
+// Field implements jsonfields.Object.
+func (q *fetchRequest) Field(name []byte) any {
+	switch string(name) {
+	case "worker":
+		return &q.Worker
+	case "seq":
+		return &q.Seq
+	case "acks":
+		return jsonfields.List(&q.Acks)
+	case "max_streams":
+		return &q.MaxStreams
+	case "max_messages":
+		return &q.MaxMessages
+	case "whole_appends":
+		return &q.WholeAppends
+	case "wait_ms":
+		return &q.Wait
+	case "exclusive":
+		return &q.Exclusive
+	case "stop":
+		return &q.Stop
+	case "token":
+		return &q.Token
+	}
+	return nil
 }
 
 type leaseAck struct {
-	Stream    string  `json:"stream"`
-	Lease     uint64  `json:"lease"`
-	NextIndex *uint64 `json:"next_index"`
-	Error     *string `json:"error"`
-	Keep      bool    `json:"keep"`
+	Stream     string
+	Lease      uint64
+	NextIndex  *uint64
+	Error      *string
+	Keep       bool
+	RetryAfter *uint64
+}
 
-	RetryAfter *uint64 `json:"retry_after_ms"`
+// Field implements jsonfields.Object.
+func (k *leaseAck) Field(name []byte) any {
+	switch string(name) {
+	case "stream":
+		return &k.Stream
+	case "lease":
+		return &k.Lease
+	case "next_index":
+		return &k.NextIndex
+	case "error":
+		return &k.Error
+	case "keep":
+		return &k.Keep
+	case "retry_after_ms":
+		return &k.RetryAfter
+	}
+	return nil
 }
 
 // parseFetch refuses unknown members, because a misspelt keep or error would silently end a lease.
@@ -51,7 +97,7 @@ func parseFetch(c *request.Context) (*fetchRequest, error) {
 		return nil, err
 	}
 	q := &fetchRequest{MaxStreams: defaultStreams, MaxMessages: defaultMessages, Wait: math.MaxUint32}
-	switch err := body.DecodeKnownFields(text, q); {
+	switch err := jsonfields.Parse(text, q); {
 	case err != nil:
 		return nil, invalidJSON(err)
 	case q.MaxStreams < 0 || q.MaxStreams > subs.StreamsMax:
@@ -80,6 +126,7 @@ func (a *API) fetchCommand(c *request.Context, sub *subs.Subscription, q *fetchR
 	}
 	// A request without acks may propose nothing, and must still find the leases of a lost response.
 	mustWait, mentioned := len(q.Acks) == 0, make(map[uint64]bool, len(q.Acks))
+	cmd.Acks = slices.Grow(cmd.Acks, len(q.Acks))
 	for _, ack := range q.Acks {
 		parsed, err := ack.parse()
 		if err != nil {

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/go-faster/jx"
 )
@@ -54,14 +55,11 @@ func (next Elements) Decode(d *jx.Decoder) (err error) {
 	return cmp.Or(err, syntaxErr) // jx adds words of its own to the errors of a callback.
 }
 
-// List returns the destination for an array of up to countMax elements. Untrusted input needs this limit, because tiny
-// elements take much more memory than their text.
-func List[T any](into *[]T, countMax int) Elements {
+// List returns the destination for an array. The caller limits the elements of untrusted input, because tiny ones take much
+// more memory than their text.
+func List[T any](into *[]T) Elements {
 	*into = nil
 	return func() (any, error) {
-		if len(*into) == countMax {
-			return nil, fmt.Errorf("there are more than %d elements", countMax)
-		}
 		*into = append(*into, *new(T))
 		return &(*into)[len(*into)-1], nil
 	}
@@ -80,7 +78,7 @@ func Parse(text []byte, into any) error {
 }
 
 // Decode decodes the next value into an Object, a Value, or a pointer to one of the types below. As in encoding/json, null
-// changes nothing, and names can have upper-case letters. Unlike there, strings are not checked for valid UTF-8.
+// changes nothing, and names can have upper-case letters. Invalid UTF-8 in a string becomes U+FFFD.
 func Decode(d *jx.Decoder, into any) (err error) {
 	if d.Next() == jx.Null {
 		return d.Null()
@@ -90,6 +88,9 @@ func Decode(d *jx.Decoder, into any) (err error) {
 	case *string:
 		expected = "a string"
 		*into, err = d.Str()
+		if !utf8.ValidString(*into) {
+			*into = string([]rune(*into))
+		}
 	case *uint64:
 		expected = "a non-negative whole number"
 		*into, err = d.UInt64()

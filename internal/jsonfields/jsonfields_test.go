@@ -5,7 +5,6 @@ import (
 	"reflect"
 	"strings"
 	"testing"
-	"unicode/utf8"
 
 	"mainstem/internal/jsonfields"
 )
@@ -32,7 +31,7 @@ func (o *order) Field(name []byte) any {
 	case "price":
 		return &o.Price
 	case "lines":
-		return jsonfields.List(&o.Lines, 3)
+		return jsonfields.List(&o.Lines)
 	}
 	return nil
 }
@@ -40,13 +39,13 @@ func (o *order) Field(name []byte) any {
 var valid = []string{
 	`{}`, ` { "name" : "a\"\u00e4\ud83d\ude00\ud83d" , "count" : 18446744073709551615 } `, `null`,
 	`{"Name":"a","PAID":true}`, `{"name":null,"note":null,"lines":null}`, `{"note":"","lines":[1,2,3]}`,
-	`{"price":"12"}`, `{"price":1.5e3}`, `{"n\u0061me":"a"}`,
+	`{"price":"12"}`, `{"price":1.5e3}`, `{"n\u0061me":"a"}`, "{\"name\":\"a\xff\xfe\"}",
 }
 
 var invalid = map[string]string{
 	``: "expected an object", `[]`: "expected an object", `{"name":1}`: "name has an invalid value; expected a string",
 	`{"nmae":"a"}`: `unknown field "nmae"`, `{"count":-1}`: "count has", `{"count":1.5}`: "count has", `{"count":01}`: "count has",
-	`{"count":18446744073709551616}`: "count has", `{"lines":[1,"2"]}`: "lines has", `{"lines":[1,2,3,4]}`: "more than 3",
+	`{"count":18446744073709551616}`: "count has", `{"lines":[1,"2"]}`: "lines has", `{"lines":{}}`: "expected an array",
 	`{"name":"a",}`: "field name", `{"name":"a"`: "EOF", "{\"name\":\"\n\"}": "name has",
 	`{}{}`: "continues", `{}"`: "continues", `{}]`: "continues", `{}-`: "continues", `{}t`: "continues", `{}[`: "continues",
 }
@@ -79,7 +78,7 @@ func FuzzOnlyJSONIsAccepted(f *testing.F) {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		if utf8.Valid(text) && jsonfields.Parse(text, new(order)) == nil && !json.Valid(text) {
+		if jsonfields.Parse(text, new(order)) == nil && !json.Valid(text) {
 			t.Fatalf("%q was accepted", text)
 		}
 	})
