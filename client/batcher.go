@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"net/http"
 	"net/url"
@@ -13,6 +12,11 @@ import (
 	"sync"
 	"time"
 	"unicode/utf8"
+
+	"github.com/go-faster/jx"
+
+	"mainstem/internal/jsonfields"
+	"mainstem/stream"
 )
 
 // Concurrent appends share a request to appendsPath if a node has granted a direct ticket; see docs/http-api.md.
@@ -38,43 +42,24 @@ type batcher struct {
 	client *Client
 	url    string
 
-	mu       sync.Mutex // guards the next fields
-	calls    int
-	bytesMax int    // of a batch; it shrinks if the node or a proxy has a lower body limit
-	ticket   string // "" if there is none
-	renewAt  time.Time
-	asking   <-chan struct{} // ends with a request for a ticket; nil if no call has to wait
-	open     *batchedRequest // takes further parts; can be nil
+	mu         sync.Mutex // guards the next fields
+	calls      int
+	bytesMax   int    // of a batch; it shrinks if the node or a proxy has a lower body limit
+	ticket     string // "" if there is none
+	renewAt    time.Time
+	asking     <-chan struct{} // ends with a request for a ticket; nil if no call has to wait
+	open       *batchedRequest // takes further parts; can be nil
+	usualBytes int             // of the recent requests; a larger body has to grow
 }
 
 type batchedRequest struct {
-	parts []part
-	size  int
+	body  jx.Writer // lacks the closing bracket
+	parts int
+	size  int // without escapes and field names
 
 	done    chan struct{} // is closed when the next fields are set
-	results []partResult  // nil if the request has failed or was not sent
+	results partResults   // nil if the request has failed or was not sent
 	err     error
-}
-
-type part struct {
-	Stream      string      `json:"stream"`
-	Ticket      string      `json:"ticket"`
-	ContentType string      `json:"content_type"`
-	ProducerID  string      `json:"producer_id,omitempty"`
-	Epoch       json.Number `json:"producer_epoch,omitempty"`
-	Seq         json.Number `json:"producer_seq,omitempty"`
-	MessageID   string      `json:"message_id,omitempty"`
-	Create      string      `json:"create,omitempty"`
-	Rules       string      `json:"rules,omitempty"`
-	Body        string      `json:"body"`
-}
-
-type partResult struct {
-	Status     int     `json:"status"`
-	NextOffset string  `json:"next_offset"`
-	NextIndex  *uint64 `json:"next_index"`
-	Duplicate  string  `json:"duplicate"`
-	Problem    struct{ Reason, Detail string }
 }
 
 // newBatcher returns nil if the client cannot batch. Another HTTP client can add a credential for each context, and a
@@ -92,34 +77,32 @@ func newBatcher(c *Client) *batcher {
 func (o *AppendOptions) fitsPart(data []byte) bool {
 	hasMore := o.Seq != "" || o.IfMatch != "" || o.Close || o.Checkpoint != "" || o.Labels != ""
 	hasPlainID := o.Producer == nil || o.Producer.ID != "" && !strings.ContainsFunc(o.Producer.ID, func(r rune) bool { return r <= ' ' || r > '~' })
-	return !hasMore && hasPlainID && o.ContentType != "" && len(data) > 0 && len(data) <= partBytesMax && utf8.Valid(data)
+	return !hasMore && hasPlainID && o.ContentType != "" && utf8.ValidString(o.ContentType) &&
+		len(data) > 0 && len(data) <= partBytesMax && utf8.Valid(data)
 }
 
-// append is Client.change for an append that fits a part. A call without company goes alone at once.
-func (b *batcher) append(ctx context.Context, name string, r request) (Info, error) {
-	target, err := b.client.urlOf(name)
+// append is Client.change for an append that fits a part. A call without company goes alone at once. Only then does r get
+// its header.
+func (b *batcher) append(ctx context.Context, name string, r request, options *AppendOptions) (Info, error) {
+	canonical, err := stream.ParseName(name)
 	if err != nil {
 		return Info{}, err
 	}
 	ticket, asked := b.enter(ctx)
 	defer b.leave()
-	if asked != nil {
-		defer asked()
-		r.header.Set("Stream-Ticket", "new")
-		r.onSuccess = b.takeTicket
-	}
-	h := r.header
-	p := part{Stream: strings.TrimPrefix(target, b.client.base), Ticket: ticket, ContentType: h.Get("Content-Type"),
-		ProducerID: h.Get("Producer-Id"), Epoch: json.Number(h.Get("Producer-Epoch")), Seq: json.Number(h.Get("Producer-Seq")),
-		MessageID: h.Get("Stream-Message-Id"), Create: h.Get("Stream-Create"), Rules: h.Get("Stream-Rules")}
 	if ticket == "" || ctx.Err() != nil {
+		r.header = options.header()
+		if asked != nil {
+			defer asked()
+			r.header.Set("Stream-Ticket", "new")
+			r.onSuccess = b.takeTicket
+		}
 		return b.client.change(ctx, name, r)
 	}
-	p.Body = string(r.body)
 	sentAt := time.Now()
-	result, err := b.share(ctx, p)
+	result, err := b.share(ctx, part{string(canonical), ticket, options, r.body})
 	// Only a single request reports whether the stream of a duplicate is closed.
-	isDuplicate := result.Duplicate == "true" || p.ProducerID != "" && result.Status == http.StatusNoContent
+	isDuplicate := result.Duplicate == "true" || options.Producer != nil && result.Status == http.StatusNoContent
 	switch {
 	case err == nil && result.Status != 0 && !isDuplicate:
 		return Info{Name: name, Next: result.NextOffset, NextIndex: result.NextIndex}, nil
@@ -132,6 +115,7 @@ func (b *batcher) append(ctx context.Context, name string, r request) (Info, err
 	default:
 		return Info{}, r.finalError(ctx, err, true)
 	}
+	r.header = options.header()
 	return b.client.change(ctx, name, r)
 }
 
@@ -189,14 +173,18 @@ func (b *batcher) takeTicket(res *http.Response) {
 
 // share adds a part to the next batch. The result has no status if no other part has joined it.
 func (b *batcher) share(ctx context.Context, p part) (partResult, error) {
-	size := len(p.Body) + len(p.Stream) + len(p.MessageID) + len(p.ProducerID)
+	size := p.size()
 	b.mu.Lock()
-	if b.open == nil || len(b.open.parts) == partsMax || b.open.size+size > b.bytesMax {
-		b.open = &batchedRequest{done: make(chan struct{})}
+	if b.open == nil || b.open.parts == partsMax || b.open.size+size > b.bytesMax {
+		b.open = &batchedRequest{body: jx.Writer{Buf: append(make([]byte, 0, b.usualBytes), '[')}, done: make(chan struct{})}
 		go b.send(context.WithoutCancel(ctx), b.open) // ends with its request, or with the client
 	}
-	joined, index := b.open, len(b.open.parts)
-	joined.parts, joined.size = append(joined.parts, p), joined.size+size
+	joined, index := b.open, b.open.parts
+	if index > 0 {
+		joined.body.Comma()
+	}
+	p.encode(&joined.body)
+	joined.parts, joined.size = index+1, joined.size+size
 	b.mu.Unlock()
 	select {
 	case <-joined.done:
@@ -221,11 +209,13 @@ func (b *batcher) send(ctx context.Context, joined *batchedRequest) {
 	if b.open == joined {
 		b.open = nil
 	}
+	b.usualBytes = (3*b.usualBytes + len(joined.body.Buf)*5/4) / 4
 	b.mu.Unlock()
-	if len(joined.parts) == 1 {
+	if joined.parts == 1 {
 		return
 	}
-	joined.results, joined.err = b.exchange(ctx, joined.parts)
+	joined.body.ArrEnd()
+	joined.results, joined.err = b.exchange(ctx, joined.body.Buf, joined.parts)
 	if joined.err != nil || strings.HasPrefix(joined.results[0].Problem.Reason, "TICKET_") {
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -236,20 +226,18 @@ func (b *batcher) send(ctx context.Context, joined *batchedRequest) {
 	}
 }
 
-func (b *batcher) exchange(ctx context.Context, parts []part) ([]partResult, error) {
-	body, _ := json.Marshal(parts) // Strings and numbers always encode.
+func (b *batcher) exchange(ctx context.Context, body []byte, parts int) (results partResults, _ error) {
 	choice := b.client.choice.Load()
 	_, body, err := b.client.readBody(ctx, request{method: http.MethodPost, url: b.url,
 		header: http.Header{"Content-Type": {jsonType}}, body: body, isOnce: true})
 	if err != nil {
 		return nil, err
 	}
-	var response struct{ Results []partResult }
-	if json.Unmarshal(body, &response) != nil || len(response.Results) != len(parts) {
-		return nil, errors.New("the response to " + strconv.Itoa(len(parts)) + " batched appends lacks their results")
+	if jsonfields.Parse(body, &results) != nil || len(results) != parts {
+		return nil, errors.New("the response to " + strconv.Itoa(parts) + " batched appends lacks their results")
 	}
-	if response.Results[0].Status == http.StatusServiceUnavailable {
+	if results[0].Status == http.StatusServiceUnavailable {
 		b.client.leaveNode(choice) // A node without a leader would make the single requests wait as long again.
 	}
-	return response.Results, nil
+	return results, nil
 }

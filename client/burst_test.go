@@ -86,7 +86,11 @@ func TestOnlyADirectConnectionCarriesBatches(t *testing.T) {
 				time.Sleep(time.Millisecond)
 				if r.URL.Path == appendsPath {
 					batches.Add(1)
-					var parts []part
+					var parts []struct {
+						Stream     string
+						ProducerID string      `json:"producer_id"`
+						Epoch      json.Number `json:"producer_epoch"`
+					}
 					if err := json.NewDecoder(r.Body).Decode(&parts); err != nil {
 						t.Error(err)
 					}

@@ -285,11 +285,12 @@ func (c *Client) appendOrCreate(ctx context.Context, name string, data []byte, o
 func (c *Client) append(ctx context.Context, name string, data []byte, options AppendOptions, temporary *temporaryProducer) (Info, error) {
 	onlyCloses := options.Close && len(data) == 0
 	isIdentified := options.Producer != nil || options.ID != ""
-	r := request{method: http.MethodPost, header: options.header(), body: data, temporary: temporary,
+	r := request{method: http.MethodPost, body: data, temporary: temporary,
 		idempotent: isIdentified || onlyCloses, isAppend: isIdentified}
 	if c.batcher != nil && options.fitsPart(data) {
-		return c.batcher.append(ctx, name, r)
+		return c.batcher.append(ctx, name, r, &options)
 	}
+	r.header = options.header()
 	return c.change(ctx, name, r)
 }
 
@@ -300,12 +301,7 @@ func (options AppendOptions) header() http.Header {
 	setUnlessEmpty(h, "Content-Type", options.ContentType)
 	setUnlessEmpty(h, "Stream-Seq", options.Seq)
 	setUnlessEmpty(h, "Stream-Message-Id", url.PathEscape(options.ID))
-	switch {
-	case options.Create && options.TTL > 0:
-		h.Set("Stream-Create", "ttl="+seconds(options.TTL))
-	case options.Create:
-		h.Set("Stream-Create", "true")
-	}
+	setUnlessEmpty(h, "Stream-Create", options.creation())
 	if p := options.Producer; p != nil {
 		h.Set("Producer-Id", p.ID)
 		h.Set("Producer-Epoch", strconv.FormatUint(p.Epoch, 10))
@@ -325,6 +321,17 @@ func (options AppendOptions) header() http.Header {
 		}
 	}
 	return h
+}
+
+// creation returns the value of Stream-Create, or "" for none.
+func (options AppendOptions) creation() string {
+	switch {
+	case !options.Create:
+		return ""
+	case options.TTL > 0:
+		return "ttl=" + seconds(options.TTL)
+	}
+	return "true"
 }
 
 // Delete deletes a stream. If it does not exist, the error is an *Error with status 404.
