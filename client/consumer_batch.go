@@ -19,14 +19,30 @@ var errHandlerTimeout = fmt.Errorf("the handler timed out; speed it up, or raise
 // batch is the work on one lease.
 type batch struct {
 	grant
-	start     func()
+	run       func() // calls runBatch
 	interrupt context.CancelCauseFunc
 	batchState
 }
 
+// runSlot runs a batch, and then each one that inherits its slot. A new goroutine for each would have to grow its stack
+// again, which takes as long as decoding a message.
+func (w *worker) runSlot(b *batch) {
+	defer func() {
+		if b == nil {
+			return
+		}
+		if next := w.finish(b); next != nil { // The handler has called runtime.Goexit.
+			w.start(next)
+		}
+	}()
+	for b != nil {
+		b.run()
+		b = w.finish(b)
+	}
+}
+
 // runBatch calls the handler for the messages of a batch, in order.
 func (w *worker) runBatch(ctx context.Context, b *batch) {
-	defer w.finish(b)
 	if !w.awaitStray(ctx, b) {
 		return
 	}

@@ -8,6 +8,10 @@ import (
 	"net/http"
 	"strconv"
 	"time"
+
+	"github.com/go-faster/jx"
+
+	"mainstem/internal/jsonfields"
 )
 
 // The server's limits for a fetch.
@@ -40,33 +44,105 @@ type leaseAck struct {
 }
 
 type fetchResponse struct {
-	Streams       []grant  `json:"streams"`
-	Revoked       []uint64 `json:"revoked"`
-	Rewound       []uint64 `json:"rewound"` // the revoked leases whose message was not skipped
-	Paused        bool     `json:"paused"`
-	RetryAfterMax int64    `json:"max_retry_after_ms"`
-	More          bool     `json:"more"`
-	LeaseTTL      int64    `json:"lease_ttl_ms"`
-	Waited        int64    `json:"waited_ms"`
+	Streams       []grant
+	Revoked       []uint64
+	Rewound       []uint64 // the revoked leases whose message was not skipped
+	Paused        bool
+	RetryAfterMax int64
+	More          bool
+	LeaseTTL      int64
+	Waited        int64
+}
+
+// Field implements jsonfields.Object.
+func (r *fetchResponse) Field(name []byte) any {
+	switch string(name) {
+	case "streams":
+		return jsonfields.List(&r.Streams)
+	case "revoked":
+		return jsonfields.List(&r.Revoked)
+	case "rewound":
+		return jsonfields.List(&r.Rewound)
+	case "paused":
+		return &r.Paused
+	case "max_retry_after_ms":
+		return &r.RetryAfterMax
+	case "more":
+		return &r.More
+	case "lease_ttl_ms":
+		return &r.LeaseTTL
+	case "waited_ms":
+		return &r.Waited
+	}
+	return jsonfields.Skip{}
 }
 
 // grant is one leased stream. It has either its messages or the Offset at which to read them.
 type grant struct {
-	Stream    string `json:"stream"`
-	Lease     uint64 `json:"lease"`
-	Index     uint64 `json:"index"`
-	NextIndex uint64 `json:"next_index"`
-	Attempt   int    `json:"attempt"` // of the first message
-	Crashes   int    `json:"crashes"` // of the first message
-	KeyPrefix string `json:"key_prefix"`
-	Offset    string `json:"offset"`
-	UpToDate  bool   `json:"up_to_date"`
-	Trimmed   bool   `json:"trimmed"`
-	Error     string `json:"error"`
-	Count     uint   `json:"messages"` // see decodeFetch
+	Stream    string
+	Lease     uint64
+	Index     uint64
+	NextIndex uint64
+	Attempt   int // of the first message
+	Crashes   int // of the first message
+	KeyPrefix string
+	Offset    string
+	UpToDate  bool
+	Trimmed   bool
+	Error     string
+	Count     uint64 // see decodeFetch
 	messages  [][]byte
 
-	Times [][2]int64 `json:"times"` // an index, and the append time of the messages from there on
+	Times []appendTime
+}
+
+// Field implements jsonfields.Object.
+func (g *grant) Field(name []byte) any {
+	switch string(name) {
+	case "stream":
+		return &g.Stream
+	case "lease":
+		return &g.Lease
+	case "index":
+		return &g.Index
+	case "next_index":
+		return &g.NextIndex
+	case "attempt":
+		return &g.Attempt
+	case "crashes":
+		return &g.Crashes
+	case "key_prefix":
+		return &g.KeyPrefix
+	case "offset":
+		return &g.Offset
+	case "up_to_date":
+		return &g.UpToDate
+	case "trimmed":
+		return &g.Trimmed
+	case "error":
+		return &g.Error
+	case "messages":
+		return &g.Count
+	case "times":
+		return jsonfields.List(&g.Times)
+	}
+	return jsonfields.Skip{}
+}
+
+// appendTime is an index, and the append time of the messages from there on.
+type appendTime [2]int64
+
+// Decode implements jsonfields.Value.
+func (t *appendTime) Decode(d *jx.Decoder) error {
+	rest := t[:]
+	return d.Arr(func(d *jx.Decoder) (err error) {
+		if len(rest) == 0 {
+			return d.Skip()
+		}
+		rest[0], err = d.Int64()
+		rest = rest[1:]
+		return err
+	})
 }
 
 // fetch sends a request once. The worker retries by itself, because its leases count from the time of each attempt.
@@ -87,7 +163,7 @@ func (k *consumer) fetch(ctx context.Context, q fetchRequest, silence time.Durat
 }
 
 // decodeFetch replaces each array of messages with its length before it decodes the rest. A valid message can be nested
-// so deeply that package json would reject the response around it, which would stop all streams.
+// so deeply that the decoder would reject the response around it, which would stop all streams.
 func decodeFetch(body []byte) (*fetchResponse, error) {
 	var (
 		key      = []byte(`"messages":`) // Inside a string, the quotes would be escaped.
@@ -107,11 +183,11 @@ func decodeFetch(body []byte) (*fetchResponse, error) {
 		body = rest
 	}
 	res := new(fetchResponse)
-	if err := json.Unmarshal(append(envelope, body...), res); err != nil {
+	if err := jsonfields.Parse(append(envelope, body...), res); err != nil {
 		return nil, err
 	}
 	for i := range res.Streams {
-		n := min(res.Streams[i].Count, uint(len(messages)))
+		n := min(res.Streams[i].Count, uint64(len(messages)))
 		res.Streams[i].messages, messages = messages[:n], messages[n:]
 	}
 	return res, nil

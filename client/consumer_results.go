@@ -81,8 +81,8 @@ func (w *worker) deny(err error) {
 	w.stop()
 }
 
-// finish ends a batch, and passes its slot on.
-func (w *worker) finish(b *batch) {
+// finish ends a batch, and passes its slot on. The caller must run the result unless it is nil.
+func (w *worker) finish(b *batch) (next *batch) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, member := range b.members() {
@@ -97,10 +97,13 @@ func (w *worker) finish(b *batch) {
 		elapsed = consumerBeat
 	}
 	w.pace.record(b.next-b.Index, elapsed)
-	w.dispatch(w.now())
+	now := w.now()
+	next = w.takeNext(now)
+	w.dispatch(now)
 	if len(w.queue) == 0 {
 		w.changed.Request()
 	}
+	return next
 }
 
 // abandon ends a cancelled batch whose call has outlasted its grace period.

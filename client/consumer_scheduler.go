@@ -55,7 +55,7 @@ func (s *scheduler) demand(now time.Duration, streamsPerCall int) int {
 func (w *worker) enqueue(ctx context.Context, g grant) {
 	b := &batch{grant: g, batchState: batchState{next: g.Index, since: w.now()}}
 	ctx, b.interrupt = context.WithCancelCause(ctx)
-	b.start = func() { w.batches.Go(func() { w.runBatch(ctx, b) }) }
+	b.run = func() { w.runBatch(ctx, b) }
 	w.held[g.Lease] = b
 	w.slots.onGrant(g)
 	if g.Trimmed {
@@ -72,24 +72,35 @@ func (w *worker) enqueue(ctx context.Context, g grant) {
 	}
 }
 
-// dispatch starts queued batches in the free slots, and gives back those that another worker could start sooner.
+// dispatch starts queued batches in the free slots.
 func (w *worker) dispatch(now time.Duration) {
+	for b := w.takeNext(now); b != nil; b = w.takeNext(now) {
+		w.start(b)
+	}
+}
+
+func (w *worker) start(b *batch) { w.batches.Go(func() { w.runSlot(b) }) }
+
+// takeNext gives a free slot to a queued batch, and returns this batch or nil. It first gives back those that another worker
+// could start sooner.
+func (w *worker) takeNext(now time.Duration) *batch {
 	for len(w.queue) > 0 && (w.isWindingDown() || now-w.queue[0].since > consumerBeat) {
 		w.end(w.queue[0])
 	}
-	for !w.slots.isFull() && w.gatherer == nil {
-		i := slices.IndexFunc(w.queue, w.slots.hasRoomFor)
-		if i < 0 {
-			return
-		}
-		b := w.queue[i]
-		w.queue, w.slots.running[b.Stream], b.since = slices.Delete(w.queue, i, i+1), b, now
-		w.started++
-		if w.options.StreamsPerCall > 1 && b.Offset == "" && w.mayShareCall(b) && w.slots.strays[b.Stream] == nil {
-			w.gatherer = b
-		}
-		b.start()
+	if w.slots.isFull() || w.gatherer != nil {
+		return nil
 	}
+	i := slices.IndexFunc(w.queue, w.slots.hasRoomFor)
+	if i < 0 {
+		return nil
+	}
+	b := w.queue[i]
+	w.queue, w.slots.running[b.Stream], b.since = slices.Delete(w.queue, i, i+1), b, now
+	w.started++
+	if w.options.StreamsPerCall > 1 && b.Offset == "" && w.mayShareCall(b) && w.slots.strays[b.Stream] == nil {
+		w.gatherer = b
+	}
+	return b
 }
 
 // lose cancels a batch whose lease is no longer valid.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -96,6 +97,27 @@ func TestAWorkerCallsOnlyWithAValidLeaseAndRecentAcks(t *testing.T) {
 			}
 		})
 	}
+}
+
+// t.Fatal in a handler ends its goroutine in this way.
+func TestASlotOutlivesAHandlerThatEndsItsGoroutine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var calls atomic.Int64
+		workWithOptions(t, ConsumeOptions{Concurrency: 1, OnError: func(error, *MessageInfo) {}}, func(q fetchRequest) string {
+			if q.Seq > 1 {
+				return ""
+			}
+			return `"streams":[{"stream":"a","lease":1,"next_index":1,"messages":[0]},` +
+				`{"stream":"b","lease":2,"next_index":1,"messages":[0]},{"stream":"c","lease":3,"next_index":1,"messages":[0]}]`
+		}, func() {
+			if calls.Add(1) == 1 {
+				runtime.Goexit()
+			}
+		})
+		if got := calls.Load(); got != 3 {
+			t.Fatalf("got %d calls, want 3", got)
+		}
+	})
 }
 
 func TestAWorkerPrefetchesOnlyForFastHandlers(t *testing.T) {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -277,7 +278,7 @@ func (c *Client) readBody(ctx context.Context, r request) (http.Header, []byte, 
 		return nil, nil, err
 	}
 	defer res.Body.Close()
-	data, err := io.ReadAll(res.Body)
+	data, err := readAll(res)
 	if err != nil {
 		return nil, nil, &interruptedError{err}
 	}
@@ -285,6 +286,17 @@ func (c *Client) readBody(ctx context.Context, r request) (http.Header, []byte, 
 		res.Header.Set("Stream-Up-To-Date", "true")
 	}
 	return res.Header, data, nil
+}
+
+// readAll returns the body of a response. If its length is known and plausible, it needs only one buffer.
+func readAll(res *http.Response) ([]byte, error) {
+	const trustedBytesMax = 16 << 20
+	if res.ContentLength <= 0 || res.ContentLength > trustedBytesMax {
+		return io.ReadAll(res.Body)
+	}
+	data := bytes.NewBuffer(make([]byte, 0, res.ContentLength+bytes.MinRead))
+	_, err := data.ReadFrom(res.Body)
+	return data.Bytes(), err
 }
 
 // repeatInterrupted calls read again while it returns an *interruptedError. Such a response has made progress until it
