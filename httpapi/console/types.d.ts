@@ -90,6 +90,7 @@ interface Subscription {
   problems?: Problem[]
   failing_streams?: number
   stuck?: Failure[]
+  deferred?: Failure[]
   streams: { path: string; acked_offset: string; index?: number }[]
 }
 
@@ -108,8 +109,10 @@ interface Failure {
   cause?: "failing" | "workers_died"
   index?: number
   error?: string
-  /** The offset or the position of the message. The console adds it. */
+  retry_at?: number
+  /** The offset or the position of the message. The console adds it, and isDeferred. */
   position?: string
+  isDeferred?: boolean
 }
 
 /** An element of view=appends. */

@@ -80,7 +80,7 @@ const days = { "carts/a": 20.7, "trials/b": 3.5 }, patterns = "carts/*, trials/*
 for (const name of Object.keys(days)) await send("PUT", name, [1, 2, 3])
 const timers = (await work("remind", { max_streams: 2 })).streams
 await work("remind", { max_streams: 0,
-  acks: timers.map(({ stream, lease }) => ({ stream, lease, next_index: 0, error: "not yet", retry_after_ms: days[stream] * 86400_000 })) })
+  acks: timers.map(({ stream, lease }) => ({ stream, lease, next_index: 0, error: "", retry_after_ms: days[stream] * 86400_000 })) })
 await seeRow(`remind consumer · ${patterns} Active 1 worker – None 2 waiting timers`)
 await send("PUT", "trials/c", [1])
 await open("subscription/remind", "2 waiting timers")

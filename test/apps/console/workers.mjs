@@ -18,6 +18,11 @@ async function openHealth(pattern) {
   for (await open("health", "Passed checks"); !pattern.test(await mainText()); await open("health", "Passed checks")) await sleep(1000)
 }
 
+const cursorLimits = new Set()
+page.on("request", (request) => {
+  const url = new URL(request.url())
+  if (request.method() === "GET" && url.pathname.includes("/subscriptions/")) cursorLimits.add(url.searchParams.get("max_streams"))
+})
 await page.goto(`${nodes[0]}/ui/#/health`)
 await enter("Admin token", adminToken)
 await see("Passed checks")
@@ -91,5 +96,27 @@ await work("remind", "pod/1", { max_streams: 0,
   acks: streams.map(({ stream, lease }) => ({ stream, lease, next_index: 0, error: "<b>not yet", retry_after_ms: minutes[stream] * 60_000 })) })
 await open("subscription/remind", "3 waiting timers")
 assert.deepEqual(await texts("[aria-label=Streams] time"), ["in 1 h 57 min", "in 12 h", "in 2 d"])
+
+// A wait shows its reason, as text.
+await see("The handler has deferred 3 streams", ".banner")
+await seeRow(/^timers\/a 0 1 message Waiting, due in 1 h 57 min <b>not yet$/)
 await inspect("subscription with waits")
+await page.getByRole("link", { name: "timers/a" }).click()
+await see("remind has deferred message 0. It is due in 1 h 57 min.", ".banner")
+await see("<b>not yet", ".banner")
+await inspect("stream with a wait")
+
+// No page loads all cursors. A folder shows the streams that the limit leaves out.
+await Promise.all(Array.from({ length: 250 }, (_, i) => send("PUT", `idle/${i % 5}/${i}`, [1])))
+await send("PUT", "__ds/subscriptions/idle", { type: "fetch", pattern: "idle/**" })
+await open("subscription/idle", "Enter a folder to see its finished and waiting streams")
+await enter("Folder, such as", "idle/3")
+await seeRow(/^idle\/3\/248 1 0 messages Up to date/)
+assert.equal((await texts("[aria-label=Streams] tbody tr")).length, 50)
+await open("stream/idle/3/8?subscription=idle", "idle is not failing on this stream")
+await open("subscriptions", "idle")
+await click("Delete idle")
+await enter("to confirm", "idle")
+await page.getByRole("link", { name: "idle" }).waitFor({ state: "detached" })
+assert.deepEqual([...cursorLimits].sort(), ["0", "200"])
 await finish()

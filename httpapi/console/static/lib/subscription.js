@@ -3,12 +3,15 @@ import { getJSON, request, session } from "./api.js"
 import { badge, button, displayName, h, toast } from "./dom.js"
 import { count } from "./format.js"
 
-const TONES = { active: "ok", failed: "critical", no_workers: "critical", failing: "warning", workers_died: "warning", slow: "warning" }
+const TONES = { active: "ok", failed: "critical", no_workers: "critical", failing: "warning", workers_died: "warning", slow: "warning",
+  deferred: "warning" }
 
 const pathOf = (id) => `${session.base_path}/__ds/subscriptions/${encodeURIComponent(id)}`
 export const listSubscriptions = (after = "") =>
   getJSON(`${session.base_path}/__ds/subscriptions?${new URLSearchParams({ after })}`, { admin: session.auth_required })
-export const getSubscription = (id) => getJSON(`${pathOf(id)}?view=lag`, { admin: session.auth_required })
+// Cursors are most of the cost of a description, so it has none unless the caller asks for them.
+export const getSubscription = (id, cursors = 0, folder = "") => getJSON(
+  `${pathOf(id)}?${new URLSearchParams({ view: "lag", max_streams: cursors, ...(folder && { prefix: folder }) })}`, { admin: session.auth_required })
 export const change = (method, s, action = "") => request(pathOf(s.id) + action, { method, admin: session.auth_required })
 
 export const subscriptionLink = (s, text = s.id) => h("a", { href: `#/subscription/${encodeURIComponent(s.id)}` }, text)

@@ -63,9 +63,8 @@ export default async function home({ poll, signal }) {
 // The first page of the list has all problems of its subscriptions. The overview adds the failures of the others.
 function subscriptionProblems(failing, listed) {
   const unlisted = (failing?.oldest ?? []).filter(({ id }) => !listed.some((s) => s.id === id))
-  const all = [...listed, ...unlisted].filter((s) => needsAttention(s) || s.paused_at)
-    .sort((a, b) => needsAttention(b) - needsAttention(a))
-  const textOf = (s) => problemsOf(s).filter((p) => p.severity !== "notice" || p.kind === "paused").map((p) => p.text).join(" ")
+  const textOf = (s) => problemsOf(s).filter((p) => p.severity !== "notice" || /paused|deferred/.test(p.kind)).map((p) => p.text).join(" ")
+  const all = [...listed, ...unlisted].filter(textOf).sort((a, b) => needsAttention(b) - needsAttention(a))
   const hasMore = all.length > SUBSCRIPTIONS_SHOWN || failing?.count > failing?.oldest.length
   return [...all.slice(0, SUBSCRIPTIONS_SHOWN).map((s) => [`Subscription ${s.id}`, textOf(s), `subscription/${encodeURIComponent(s.id)}`]),
     hasMore && ["Further subscriptions have problems", "", "subscriptions"]]

@@ -9,7 +9,7 @@ import { headerValue } from "../lib/errors.js"
 import { failureBanner, findFailure } from "../lib/failure.js"
 import { bytes, curl, duration, expiry, quote, relative } from "../lib/format.js"
 import { isJSON } from "../lib/messages.js"
-import { getSubscription, subscriptionLink, subscriptionState } from "../lib/subscription.js"
+import { subscriptionLink, subscriptionState } from "../lib/subscription.js"
 import { Tail } from "../lib/tail.js"
 import { breadcrumbs, createAndOpen, createStream, deleteStream, folderOf, stateBadge } from "./streams.js"
 
@@ -48,9 +48,9 @@ export default async function stream({ place, signal, poll }) {
   let failure, tail
   if (id) {
     await poll(async () => {
-      const subscription = await getSubscription(id)
-      failure = findFailure(subscription, s.name)
-      refill(banner, failureBanner(subscription, failure, (position) => tail.seek(position)))
+      const found = await findFailure(id, s.name)
+      failure = found.failure
+      refill(banner, failureBanner(found.subscription, failure, (position) => tail.seek(position)))
       tail?.mark(failure?.index)
     }, 5000, failureAlert)
   }
@@ -131,7 +131,7 @@ const producers = (s) => s.producers.length
 
 const subscriptions = (s) => s.subscriptions.length
   ? [table("Subscriptions", s.subscriptions, { Subscription: (l) => h("p", subscriptionLink(l)),
-    State: (l) => [subscriptionState(l), l.attempts > 0 && streamLink(s.name, "Show the message", { subscription: l.id })],
+    State: (l) => [subscriptionState(l), (l.attempts > 0 || l.state === "deferred") && streamLink(s.name, "Show the message", { subscription: l.id })],
     Lag: (l) => bytes(l.lag_bytes), Acknowledged: (l) => h("code", l.acked_offset) }), truncated(s.more_subscriptions)]
   : empty("No subscriptions", "The consumers and webhooks of this stream appear here.")
 

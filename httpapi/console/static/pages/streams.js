@@ -128,7 +128,7 @@ async function byName({ place, prefix, label, signal, drawSoon, open }, previous
         })],
       status: listing.isLive ? badge("Live", "ok") : badge(liveSignal().aborted ? "Polling" : "Connecting"),
       content: [!all.length ? noStreams(prefix, label) : !shown.length ? empty("Only inner streams", "They belong to the packages.")
-        : entries(shown, prefix, usage, chats, () => {}), innerNames.size > 0 && innerSwitch(drawSoon),
+        : entries(shown, prefix, { usage, chats }), innerNames.size > 0 && innerSwitch(drawSoon),
       (listing.next || starts().length > 0) && h("div.bar.row", h("small.grow", `Page ${starts().length + 1}`),
         starts().length > 0 && turn("Previous", () => starts().slice(0, -1)),
         listing.next && turn("Next", () => starts().concat(listing.next ?? [])))],
@@ -156,7 +156,7 @@ function bySize({ prefix, label, signal, drawSoon, open }) {
       summary: totalText(total, !finishedAt),
       status: error ? badge("Incomplete", "warning") : badge(finishedAt ? "Snapshot" : "Measuring"),
       content: [h("div.bar.row", h("div.grow", note), (finishedAt || error) && button("Measure again", open)),
-        rows.length ? entries(rows, prefix, { folders }, new Map(), deleted) : finishedAt && noStreams(prefix, label)],
+        rows.length ? entries(rows, prefix, { usage: { folders }, deleted, folderQuery: "?sort=Size" }) : finishedAt && noStreams(prefix, label)],
     }
   }
   return { render }
@@ -173,14 +173,14 @@ function noStreams(prefix, label) {
 }
 
 // entries calls deleted after the user has deleted one of the rows.
-function entries(rows, prefix, usage, chats, deleted) {
+function entries(rows, prefix, { usage, chats = new Map(), deleted = () => {}, folderQuery = "" }) {
   const short = (s) => displayName(s.name.split("/").slice(prefix.split("/").length - 1).join("/") || s.name)
   const blankForFolders = (cell) => (s) => s.folder ? "" : cell(s)
   const figures = (s) => (s.folder ? usage.folders.get(s.name) : s) ?? {}
   const isPartial = (s) => s.name === usage.partialFolder, least = (s) => isPartial(s) ? "≥ " : ""
   const labelled = (s) => s.folder ? chats.get(s.name) : s
   return table("Streams", rows, {
-    Name: (s) => s.folder ? h("a", { href: `#/streams/${s.name}` }, icon("folder"), short(s))
+    Name: (s) => s.folder ? h("a", { href: `#/streams/${s.name}${folderQuery}` }, icon("folder"), short(s))
       : streamLink(s.name, [icon("streams"), short(s)]),
     Title: rows.some((s) => labelled(s)?.labels?.title) && ((s) => titleLink(labelled(s))),
     Labels: rows.some((s) => otherLabels(labelled(s)).length) && ((s) => labelList(labelled(s))),
