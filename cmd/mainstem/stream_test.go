@@ -290,3 +290,14 @@ func TestAppendCreatesAMissingStream(t *testing.T) {
 	must(t, base, "", `"ttl_seconds":86400`, "ls", "old", "--json")
 	must(t, base, "", "open   1 B   2", "ls", "old", "-l")
 }
+
+func TestAppendWithoutTheRightToReadAsksForTheContentType(t *testing.T) {
+	keys := filepath.Join(t.TempDir(), "keys.toml")
+	key := addKey(t, keys, "--name", "device", "--scopes", "create,append")
+	_, base := dev(t, "--storage-mode=memory", "--auth-keys", keys)
+	must(t, base, "", "created", "create", "a", "--token", key, "--content-type=json")
+	if _, notes, code := ofStreams(t, base, "", "append", "a", "1", "--token", key); code != 5 || !strings.Contains(notes, "pass --content-type") {
+		t.Errorf("got exit %d, %s; want exit 5 and a remedy", code, notes)
+	}
+	must(t, base, "", "appended", "append", "a", "1", "--token", key, "--content-type=json")
+}

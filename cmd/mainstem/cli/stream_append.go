@@ -261,6 +261,9 @@ func (a *streamAppend) prepareStream(ctx context.Context, c *client.Client, name
 		return nil
 	}
 	info, err := c.Head(ctx, name)
+	if rejectionOf(err).Status == http.StatusForbidden {
+		return fmt.Errorf("look up the stream's content type: %w; to append without reading, pass --content-type", err)
+	}
 	a.contentType = info.ContentType
 	return err
 }
