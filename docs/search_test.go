@@ -32,6 +32,12 @@ func TestThePageAboutAWordComesFirst(t *testing.T) {
 	}
 }
 
+func TestTheLatestValueLeadsToTheGuideForDevices(t *testing.T) {
+	if got := Search(passages(), "latest value")[0]; got.Page != "guides/devices.md" {
+		t.Errorf("got %s#%s, want guides/devices.md", got.Page, got.Anchor)
+	}
+}
+
 func TestSearchNeedsAllWordsAndPrefersHeadings(t *testing.T) {
 	all := []Passage{
 		{Page: "a", Anchor: "x", Text: "Restore the backups."},
