@@ -72,6 +72,7 @@ func (m *Machine) PageAppends(name stream.Name, page stream.Page) (appends []str
 // search finds appends of one stream.
 type search struct {
 	*stream.State
+	name    stream.Name
 	engine  *storage.Engine
 	headers storage.Headers
 	probes  *probeCache
@@ -96,7 +97,7 @@ func (m *Machine) search(name stream.Name, fn func(*search) error) error {
 		if err = checkReadable(v.state); err != nil {
 			break
 		}
-		if err = m.cache.searchInSlot(v.state, fn); !isMissing(err) {
+		if err = m.cache.searchInSlot(name, v.state, fn); !isMissing(err) {
 			break
 		}
 		v, err = m.cache.reload(name, v, err)
@@ -104,10 +105,10 @@ func (m *Machine) search(name stream.Name, fn func(*search) error) error {
 	return m.reportCorruption(err)
 }
 
-func (c *streamCache) searchInSlot(s *stream.State, fn func(*search) error) error {
+func (c *streamCache) searchInSlot(name stream.Name, s *stream.State, fn func(*search) error) error {
 	c.slots.acquire()
 	defer c.slots.release()
-	return c.engine.ReadHeaders(func(h storage.Headers) error { return fn(&search{s, c.engine, h, &c.probes}) })
+	return c.engine.ReadHeaders(func(h storage.Headers) error { return fn(&search{s, name, c.engine, h, &c.probes}) })
 }
 
 func (q *search) resolve(p stream.Position, now stream.Time) (pos uint64, err error) {
@@ -127,13 +128,17 @@ func (q *search) resolve(p stream.Position, now stream.Time) (pos uint64, err er
 		}
 		return pos, err
 	}
+	tail, err := q.numberedBoundary(q.End)
+	if err != nil {
+		return 0, err
+	}
+	if p.Kind == stream.TailPosition {
+		return q.findLast(p.Number, tail)
+	}
 	earliest, err := q.numberedBoundary(q.Earliest)
-	tail := boundary{q.End, q.NextIndex}
 	switch {
 	case err != nil:
 		return 0, err
-	case p.Kind == stream.TailPosition:
-		return q.findLast(p.Number, earliest, tail)
 	case p.Kind == stream.KeyPosition && p.Number >= tail.index.Number():
 		return 0, &stream.Rejection{Code: stream.Replaced}
 	case p.Number > tail.index.Number():
@@ -161,7 +166,7 @@ func (q *search) resolve(p stream.Position, now stream.Time) (pos uint64, err er
 
 // page returns the bounds of a page.
 func (q *search) page(p stream.Page) (from uint64, to boundary, err error) {
-	earliest, err := q.numberedBoundary(q.Earliest)
+	to, err = q.numberedBoundary(q.End)
 	if err == nil {
 		p.Before, err = withoutIncrementOfTail(q.engine, q.State, p.Before)
 	}
@@ -172,7 +177,7 @@ func (q *search) page(p stream.Page) (from uint64, to boundary, err error) {
 		to, err = q.numberedBoundary(to.pos)
 	}
 	if err == nil {
-		from, err = q.findLast(p.Messages, earliest, to)
+		from, err = q.findLast(p.Messages, to)
 	}
 	if err != nil || to.pos-from <= uint64(p.BytesMax) {
 		return from, to, err
@@ -223,12 +228,35 @@ func (q *search) appendAt(pos uint64) (found numberedAppend, err error) {
 	return found, err
 }
 
-// findLast returns the start of the appends that contain the last n messages before to, or else from.
-func (q *search) findLast(n uint64, from, to boundary) (uint64, error) {
-	if n >= to.index.Number()-from.index.Number() {
-		return from.pos, nil
+// findLast returns the start of the appends that contain the last n messages before to, or else the earliest position.
+func (q *search) findLast(n uint64, to boundary) (uint64, error) {
+	if n == 1 && to.pos == q.End {
+		if pos, ok, err := q.findLastAppend(); ok || err != nil {
+			return pos, err
+		}
+	}
+	from, err := q.numberedBoundary(q.Earliest)
+	if err != nil || n >= to.index.Number()-from.index.Number() {
+		return from.pos, err
 	}
 	return q.findNumber(to.index.Number()-n, from, to)
+}
+
+// findLastAppend returns the start of the append with the last message, if the database has noted where to look. A
+// record's exact key loads one block, whereas an estimated position loads one from each table that has parts of the stream.
+func (q *search) findLastAppend() (pos uint64, ok bool, err error) {
+	if q.Earliest == q.End || q.NextIndex.Number() <= 1 { // The ordinary search is as cheap.
+		return 0, false, nil
+	}
+	start, isNoted, err := q.engine.LastStart(q.headers, q.name, q.State)
+	if err != nil || !isNoted || start >= q.End {
+		return 0, false, err
+	}
+	err = q.eachAppend(max(start, q.Earliest), func(a numberedAppend) bool {
+		pos, ok = a.Start, a.End == q.End && a.messages > 0 && a.Start >= q.Earliest
+		return a.End < q.End
+	})
+	return pos, ok, err
 }
 
 // findNumber returns the start of the append that contains a message, or to if that is its number.

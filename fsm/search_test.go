@@ -376,6 +376,28 @@ func TestASearchReadsFewRecords(t *testing.T) {
 	}
 }
 
+// Each size is half of the one before, so an estimate from the mean misses the last message by far.
+func TestTheLastMessageCostsOneRecord(t *testing.T) {
+	w := &largeState{}
+	w.node = openNodeWith(t, storage.Config{Dir: "copy", FS: vfs.NewMem(), CountWork: w.count}, fsm.Config{})
+	w.level = stream.FeatureLevel
+	ends := []stream.Offset{w.must(create("s", "x")).Next}
+	for size := 1024; size > 0; size /= 2 {
+		ends = append(ends, w.must(add("s", strings.Repeat("x", size))).Next)
+	}
+	last := len(ends) - 2
+	for _, step := range []struct {
+		trimTo, want, keysMax int // The first two are indexes of ends.
+	}{{0, last, 1}, {3, last, 1}, {last, last, 1}, {last + 1, last + 1, 0}} {
+		w.must(stream.Trim{Name: "s", To: &ends[step.trimTo]})
+		w.takeWork()
+		got, err := w.Resolve("s", stream.Position{Kind: stream.TailPosition, Number: 1})
+		if keys := w.takeWork().KeysRead; err != nil || got != ends[step.want] || keys > step.keysMax {
+			t.Fatalf("%+v: got %v after %d keys, %v; want %v", step, got, keys, err, ends[step.want])
+		}
+	}
+}
+
 func TestTheBatchesOfALargeAppendReadItsHeaderOnce(t *testing.T) {
 	const messages = 50_000
 	w := &largeState{}

@@ -35,6 +35,12 @@ func (h Headers) At(incarnation, pos uint64) (r stream.Record, ok bool, err erro
 	return r, err == nil, err
 }
 
+// LastStart returns where the last record of a stream probably begins. It reads no data. ok is false if that is unknown.
+func (e *Engine) LastStart(h Headers, name stream.Name, s *stream.State) (pos uint64, ok bool, err error) {
+	t, err := e.tailHint(h.it, name)
+	return t.Start, t.Incarnation == s.Incarnation && t.End == s.End, wrapError("search records", e.cfg.Dir, err)
+}
+
 // nearRecordBytes is the distance within which Containing searches first. With narrow bounds, Pebble skips the
 // tables of all levels that have other parts of the stream.
 const nearRecordBytes = 128 << 10
