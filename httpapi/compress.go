@@ -17,8 +17,9 @@ import (
 )
 
 const (
-	// compressedBytesMin is the smallest chunk that is compressed. A smaller one fits into one packet.
-	compressedBytesMin = 1 << 10
+	// compressedBytesMin is the smallest chunk that is compressed. A smaller one fits into the ten packets that TCP sends
+	// without waiting, so compression would save no round trip, and cost more CPU time than the read itself.
+	compressedBytesMin = 14 << 10
 	// sampleBytes is the part of a chunk that shows whether it is compressed or encrypted already.
 	sampleBytes = 4 << 10
 	// zstdWindowBytes limits the memory of a compressor and of the client.

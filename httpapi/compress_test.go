@@ -88,7 +88,7 @@ func TestReadsUseThePreferredCoding(t *testing.T) {
 }
 
 func TestBinaryDataGetsZstdOnlyIfTheClientPrefersIt(t *testing.T) {
-	s, body := newNode(t).serve(httpapi.Config{}), tokens(100)
+	s, body := newNode(t).serve(httpapi.Config{}), tokens(400)
 	do(s, http.MethodPut, "/v1/stream/s", body, "Content-Type", "application/octet-stream").want(t, 201)
 	for accepted, want := range map[string]string{"gzip, deflate, br, zstd": "gzip", "zstd": "zstd", "gzip;q=0.9, zstd": "zstd"} {
 		res := do(s, http.MethodGet, "/v1/stream/s", "", "Accept-Encoding", accepted)
@@ -105,7 +105,7 @@ func TestSomeReadsAreNotCompressed(t *testing.T) {
 		cfg        httpapi.Config
 		body, vary string
 	}{
-		"small":                {body: text[:1023]},
+		"small":                {body: text[:14<<10-1]},
 		"random":               {body: noise(50_000), vary: "Accept-Encoding"},
 		"random after a text":  {body: text[:4096] + noise(100_000), vary: "Accept-Encoding"},
 		"disabled":             {cfg: httpapi.Config{DisableCompression: true}, body: text},
@@ -125,9 +125,17 @@ func TestSomeReadsAreNotCompressed(t *testing.T) {
 	}
 }
 
+func TestCompressionBeginsAt14KiB(t *testing.T) {
+	s, body := newNode(t).serve(httpapi.Config{}), strings.Repeat("x", 14<<10)
+	do(s, http.MethodPut, "/v1/stream/s", body, "Content-Type", "text/plain").want(t, 201)
+	res := do(s, http.MethodGet, "/v1/stream/s", "", "Accept-Encoding", "gzip")
+	res.want(t, 200, "Content-Encoding", "gzip")
+	wantDecoded(t, res, body)
+}
+
 func TestEachCodingHasItsOwnETag(t *testing.T) {
 	s := newNode(t).serve(httpapi.Config{})
-	do(s, http.MethodPut, "/v1/stream/s", tokens(100), "Content-Type", "application/json").want(t, 201)
+	do(s, http.MethodPut, "/v1/stream/s", tokens(400), "Content-Type", "application/json").want(t, 201)
 	get := func(coding, tag string) *response {
 		return do(s, http.MethodGet, "/v1/stream/s", "", "Accept-Encoding", coding, "If-None-Match", tag)
 	}
@@ -152,7 +160,7 @@ func TestConcurrentReadersGetTheirOwnCompressedData(t *testing.T) {
 	s := newNode(t).serve(httpapi.Config{})
 	var readers sync.WaitGroup
 	for i := range 24 {
-		path, body := "/v1/stream/"+strconv.Itoa(i), tokens(100+200*i)
+		path, body := "/v1/stream/"+strconv.Itoa(i), tokens(400+200*i)
 		do(s, http.MethodPut, path, body, "Content-Type", "application/json").want(t, 201)
 		readers.Go(func() {
 			for _, coding := range []string{"gzip", "zstd", "gzip"} {

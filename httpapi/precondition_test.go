@@ -276,15 +276,15 @@ func TestAChangeOfThePolicyReplacesTheETag(t *testing.T) {
 }
 
 func TestTheETagOfACompressedReadIsACondition(t *testing.T) {
-	s, path := newNode(t).serve(httpapi.Config{ChunkBytes: 4000}), base+"a"
+	s, path := newNode(t).serve(httpapi.Config{ChunkBytes: 20_000}), base+"a"
 	read := func(offset string, headers ...string) *response {
 		return do(s, "GET", path+"?offset="+offset, "", append(headers, "Accept-Encoding", "gzip")...)
 	}
-	do(s, "PUT", path, strings.Repeat("x", 3000), "Content-Type", "text/plain").want(t, 201)
+	do(s, "PUT", path, strings.Repeat("x", 15_000), "Content-Type", "text/plain").want(t, 201)
 	do(s, "PATCH", path, "", "Stream-TTL", "5000").want(t, 204)
 	first := read("-1")
 	first.want(t, 200, "Content-Encoding", "gzip")
-	postText(s, path, strings.Repeat("y", 3000), "If-Match", first.header.Get("ETag")).want(t, 204)
+	postText(s, path, strings.Repeat("y", 15_000), "If-Match", first.header.Get("ETag")).want(t, 204)
 	do(s, "DELETE", path, "", "If-Match", first.header.Get("ETag")).want(t, 412)
 	read("-1", "If-Match", read("-1").header.Get("ETag")).want(t, 200)
 	do(s, "DELETE", path, "", "If-Match", read(first.header.Get("Stream-Next-Offset")).header.Get("ETag")).want(t, 204)
