@@ -176,6 +176,7 @@ func (f *ForwardAuth) principalOf(r *http.Request, response http.Header) *Princi
 	} else if user != "" {
 		p.ClientID, p.isUser = "user "+user, true
 	}
+	p.isOfService = true
 	p.isProgram = user == "" && (isAdmin || f.cfg.UserHeader != "") && r.Header.Get("Authorization") != ""
 	return &p
 }

@@ -18,6 +18,7 @@ type Principal struct {
 	rates       Rates
 	// requestOnly is set if an authorisation service has only permitted the current request.
 	requestOnly bool
+	isOfService bool
 	isUser      bool
 	isProgram   bool             // The client is known to be no person, so the refusal of its credential is no forgotten tab.
 	backend     *backendRights   // nil unless the client is known to be a backend
@@ -89,6 +90,10 @@ func (p *Principal) can(a Action, applies func(stream.Pattern) bool) bool {
 // authenticated request. To check another stream, authenticate a request with the URL of that
 // stream.
 func (p *Principal) RequestOnly() bool { return p.requestOnly }
+
+// IsOfService reports whether an authorisation service has admitted the client. The service can refuse the next request, even
+// that of an administrator, so Can does not prove that the client may use another stream.
+func (p *Principal) IsOfService() bool { return p.isOfService }
 
 // IsUser reports whether the client is one of the signed-in users of an application: the subject of a JWT
 // that belongs to no backend, or a user whom the authorisation service names. It is a guess, so only the limits that an

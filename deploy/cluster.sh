@@ -31,7 +31,7 @@ set -m # Ctrl-C must not also reach the nodes, because a second signal ends a no
 for n in 1 2 3; do
   bin/mainstem serve --node-id n$n --data-dir "$dir/n$n" --addr "$(client_address $n)" \
     --peer-addr "$(peer_address $n)" --gossip-addr "$(gossip_address $n)" --bootstrap-expect 3 --shutdown-timeout 8s \
-    --inline-messages --join "$(gossip_address 1),$(gossip_address 2),$(gossip_address 3)" >"$dir/n$n.log" 2>&1 &
+    --join "$(gossip_address 1),$(gossip_address 2),$(gossip_address 3)" >"$dir/n$n.log" 2>&1 &
   pids[n]=$!
 done
 set +m

@@ -86,8 +86,6 @@ type Config struct {
 
 	// StateOffsets adds offsets to the events of the State Protocol.
 	StateOffsets bool
-	// InlineMessages lets a fetch return messages also without an Authenticator, and behind a proxy.
-	InlineMessages bool
 	// DisableCompression makes reads ignore Accept-Encoding.
 	DisableCompression bool
 

@@ -22,7 +22,7 @@ import (
 // This test of package client is here because the embedded node of test/public has no subscriptions.
 func TestConsumeKeepsOrderRetriesAndResumes(t *testing.T) {
 	node := newNode(t)
-	server := httptest.NewServer(node.serve(httpapi.Config{Subscriptions: node, Webhooks: &fakeWebhooks{}, InlineMessages: true}))
+	server := httptest.NewServer(node.serve(httpapi.Config{Subscriptions: node, Webhooks: &fakeWebhooks{}}))
 	defer server.Close()
 	var leader sync.WaitGroup
 	t.Cleanup(leader.Wait)

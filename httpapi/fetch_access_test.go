@@ -2,12 +2,13 @@ package httpapi_test
 
 import (
 	"context"
+	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"mainstem/httpapi"
-	"mainstem/httpapi/forwarded"
 )
 
 func (g *testGroup) withKey(scopes, streams string) *testGroup {
@@ -86,23 +87,65 @@ func TestACreatorLearnsWhetherItsStreamWouldBeDelivered(t *testing.T) {
 	})
 }
 
-func TestFetchInlinesOnlyWhatTheNodeHasAuthorised(t *testing.T) {
-	withGroup(t, wakeGroup, func(g *testGroup) {
-		const inline, byOffset = "a 0-1 [0]", "a 0-1 offset"
-		g.write("a", "0")
-		g.through(httpapi.Config{}).fetch("w").has(byOffset)
+// withService returns a client that an authorisation service has made an administrator.
+func (g *testGroup) withService() *testGroup {
+	service := (&fakeAuthService{admin: "true"}).authenticator(g.T, "X-Admin")
+	return g.through(httpapi.Config{Authenticator: service}, "Cookie", "session=alice")
+}
+
+// wrappedAuthenticator hides the type of an authenticator, as a program that embeds a node can.
+type wrappedAuthenticator struct{ httpapi.Authenticator }
+
+func TestFetchInlinesOnlyWhatTheClientCanRead(t *testing.T) {
+	const both, onlyAlice, none = "alice bob", "alice", ""
+	withGroup(t, fetchGroup, func(g *testGroup) {
+		g.write("alice", "0")
+		g.write("bob", "0")
+		service := (&fakeAuthService{admin: "true"}).authenticator(g.T, "X-Admin") // It refuses the stream bob.
 		keys, key := authenticatorWith(g.T, []string{"subscribe", "read"}, "*")
-		for _, name := range []string{"Forwarded", "X-Forwarded-For", "X-Real-IP", "Via"} {
-			for setting, want := range map[bool]string{false: byOffset, true: inline} {
-				proxied := g.through(httpapi.Config{Authenticator: keys, InlineMessages: setting}, "Authorization", key, name, "192.0.2.1")
-				proxied.fetch("w").has(want)
-				proxied.s = forwarded.New(forwarded.Config{}).Handler(proxied.s) // removes the header
-				proxied.fetch("w").has(want)
+		keys.ForwardAuth = service.ForwardAuth
+		for name, c := range map[string]struct {
+			client           *testGroup
+			readable, inline string
+		}{
+			"no access control":      {g, both, both},
+			"a key with read":        {g.withKey("subscribe read", "*"), both, both},
+			"a key without read":     {g.withKey("subscribe", "*"), none, none},
+			"a key beside a service": {g.through(httpapi.Config{Authenticator: keys}, "Authorization", key), both, both},
+			"a service beside keys":  {g.through(httpapi.Config{Authenticator: keys}, "Cookie", "session=alice"), onlyAlice, none},
+			"a service":              {g.withService(), onlyAlice, none},
+			"a wrapped service": {g.through(httpapi.Config{Authenticator: wrappedAuthenticator{service}}, "Cookie", "session=alice"),
+				onlyAlice, none},
+		} {
+			for _, proxyHeader := range []string{"X-Direct", "Forwarded", "X-Forwarded-For", "X-Real-IP", "Via"} {
+				client := *c.client
+				client.headers = append(slices.Clip(client.headers), proxyHeader, "192.0.2.1")
+				got := client.readAndFetch("alice", "bob")
+				if want := [2]string{c.readable, c.inline}; got != want {
+					g.Errorf("%s, with %s: got the readable and the inline streams %q, want %q", name, proxyHeader, got, want)
+				}
 			}
 		}
-		service := (&fakeAuthService{admin: "true"}).authenticator(g.T, "X-Admin")
-		g.through(httpapi.Config{Authenticator: service, InlineMessages: true}, "Cookie", "session=alice").fetch("w").has(byOffset)
 	})
+}
+
+// readAndFetch returns the names of the streams whose first message a GET returns, and of those for which a fetch does.
+func (g *testGroup) readAndFetch(names ...string) [2]string {
+	var readable, inline []string
+	for _, name := range names {
+		if do(g.s, "GET", base+name, "", g.headers...).status == http.StatusOK {
+			readable = append(readable, name)
+		}
+	}
+	batches := g.fetch("w", `"max_streams":10`).parse().Streams
+	g.equal(len(batches), len(names))
+	for _, b := range batches {
+		if b.Offset == "" {
+			inline = append(inline, b.Stream)
+		}
+	}
+	slices.Sort(inline)
+	return [2]string{strings.Join(readable, " "), strings.Join(inline, " ")}
 }
 
 func TestFetchKeepsAStreamOfBackendsFromUsers(t *testing.T) {
@@ -110,7 +153,7 @@ func TestFetchKeepsAStreamOfBackendsFromUsers(t *testing.T) {
 		g.write(backendStream, "0")
 		g.write("users/ann/log", "0")
 		authenticator, _ := loginProvider(g.T)
-		ann := g.through(httpapi.Config{Authenticator: authenticator, InlineMessages: true},
+		ann := g.through(httpapi.Config{Authenticator: authenticator},
 			bearerOf(g.T, map[string]any{"sub": "ann", "streams": "users/ann/**", "scopes": "read subscribe"})...)
 		ann.fetch("w", `"max_streams":2`).has(backendStream+" 0-1 offset", "users/ann/log 0-1 [0]")
 	})
@@ -124,7 +167,7 @@ func TestFetchErrorsAreShownOnlyToReaders(t *testing.T) {
 		g.equal(g.withKey("admin", "**").stuck("error"), "[no address]")
 		g.equal(g.through(httpapi.Config{}).stuck("error"), "[no address]")
 		g.equal(g.withKey("subscribe", "*").stuck("error"), "[<nil>]")
-		g.equal(g.through(httpapi.Config{}, "Via", "proxy").stuck("error"), "[<nil>]")
+		g.equal(g.through(httpapi.Config{}, "Via", "proxy").stuck("error"), "[no address]")
 	})
 }
 

@@ -71,7 +71,7 @@ func TestFetchKeepsACloseThatADelayedResponseLacks(t *testing.T) {
 }
 
 func TestFetchAtANodeThatStillHasAnEarlierStream(t *testing.T) {
-	g := (&testGroup{T: t, n: newLaggingNode(t)}).through(httpapi.Config{InlineMessages: true})
+	g := (&testGroup{T: t, n: newLaggingNode(t)}).through(httpapi.Config{})
 	g.n.now = func() time.Time { return time.Unix(1_900_000_000, 0) }
 	g.n.apply(true, subs.Wrap(subs.Create{ID: "g", Config: subs.Config{Kind: subs.FetchOnly, Pattern: "*", LeaseTTL: time.Minute}}))
 	g.write("a", "0")

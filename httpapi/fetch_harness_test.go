@@ -69,7 +69,7 @@ type testGroup struct {
 // withGroup runs a test with a simulated clock.
 func withGroup(t *testing.T, config string, test func(g *testGroup)) {
 	synctest.Test(t, func(t *testing.T) {
-		g := (&testGroup{T: t, n: newNode(t)}).through(httpapi.Config{InlineMessages: true})
+		g := (&testGroup{T: t, n: newNode(t)}).through(httpapi.Config{})
 		do(g.s, "PUT", groupPath, config).want(t, 201)
 		test(g)
 	})

@@ -19,7 +19,7 @@ func TestFetchOfLargeAppends(t *testing.T) {
 		g.write("c", "0")
 		f := g.fetch("w", `"max_streams":3`)
 		f.has("a 0-1 ["+large+"]", "b 0-2 offset", "c 0-1 [0]")
-		poor := g.through(httpapi.Config{InlineMessages: true, OutgoingBytesMax: 1 << 20, BodyBytesMax: 1 << 10})
+		poor := g.through(httpapi.Config{OutgoingBytesMax: 1 << 20, BodyBytesMax: 1 << 10})
 		b := poor.fetch("w", acks(f.Streams[0].done(), f.Streams[1].ack(1, ""), f.Streams[2].done())).has("b 1-2 offset")
 		do(g.s, "GET", base+"b?offset="+b.Offset, "").want(g, 200, "Stream-Index", "0", "Stream-Next-Index", "2")
 	})
@@ -65,7 +65,7 @@ func TestFetchDoesNotWaitForTheTier(t *testing.T) {
 	withGroup(t, fetchGroup, func(g *testGroup) {
 		store := &textTier{data: "0,1,2,"}
 		store.archive(g.n, g.write("s", "0", "[1,2]"))
-		g = g.through(httpapi.Config{InlineMessages: true, Tier: store})
+		g = g.through(httpapi.Config{Tier: store})
 		s := g.fetch("w").has("s 0-3 offset")
 		s = g.fetch("w", acks(s.ack(2, ""))).has("s 2-3 offset")
 		g.equal(store.loads.Load(), 0)
@@ -103,7 +103,7 @@ func TestFetchOfTextAndCompactedStreams(t *testing.T) {
 
 func TestFetchAddsStateOffsetsLikeARead(t *testing.T) {
 	withGroup(t, fetchGroup, func(g *testGroup) {
-		g = g.through(httpapi.Config{InlineMessages: true, StateOffsets: true})
+		g = g.through(httpapi.Config{StateOffsets: true})
 		g.write("a", `{"type":"t","key":"k","value":1,"headers":{"operation":"insert"}}`)
 		g.fetch("w").has("a 0-1 " + do(g.s, "GET", base+"a", "").text())
 	})

@@ -46,7 +46,7 @@ func TestFetchCanCompleteAnAppend(t *testing.T) {
 		g.write("a", "[0,1]", "[2,3,4]", "5")
 		g.fetch("w", whole, `"max_messages":2`).has("a 0-2 [0,1]")
 		g.fetch("w", whole, `"max_messages":3`).has("a 0-5 [0,1,2,3,4]")
-		g.through(httpapi.Config{}).fetch("w", whole, `"max_messages":3`).has("a 0-5 offset")
+		g.withService().fetch("w", whole, `"max_messages":3`).has("a 0-5 offset")
 		g.pass(30 * time.Second)
 		g.fetch("next", whole).has("a 0-1 [0] attempt 2")
 	})
@@ -136,7 +136,12 @@ func (n *countingNode) FindMessage(name stream.Name, index uint64) (stream.Offse
 
 func (g *testGroup) count(inlinesMessages bool) *countingNode {
 	n := &countingNode{testNode: g.n}
-	g.s = g.n.serve(httpapi.Config{InlineMessages: inlinesMessages, Subscriptions: n, Webhooks: &fakeWebhooks{}})
+	cfg := httpapi.Config{Subscriptions: n, Webhooks: &fakeWebhooks{}}
+	if !inlinesMessages {
+		authenticator, key := authenticatorWith(g.T, []string{"subscribe"}, "*")
+		cfg.Authenticator, g.headers = authenticator, []string{"Authorization", key}
+	}
+	g.s = g.n.serve(cfg)
 	return n
 }
 
@@ -358,7 +363,7 @@ func TestFetchSurvivesTheRemovalOfItsWorker(t *testing.T) {
 		withGroup(t, fetchGroup, func(g *testGroup) {
 			n := &vanishingWorker{testNode: g.n}
 			n.reads.Store(100)
-			g.s = g.n.serve(httpapi.Config{InlineMessages: true, Subscriptions: n, Webhooks: &fakeWebhooks{}})
+			g.s = g.n.serve(httpapi.Config{Subscriptions: n, Webhooks: &fakeWebhooks{}})
 			g.write("a", "0")
 			a := g.fetch("busy").has("a 0-1 [0]")
 			g.fetch("dead").has()
@@ -501,7 +506,7 @@ func TestFetchLeasesOnlyDuringAWake(t *testing.T) {
 
 func TestFetchAtALaggingNode(t *testing.T) {
 	for _, hasLease := range []bool{false, true} {
-		g := (&testGroup{T: t, n: newLaggingNode(t)}).through(httpapi.Config{InlineMessages: true})
+		g := (&testGroup{T: t, n: newLaggingNode(t)}).through(httpapi.Config{})
 		g.n.now = func() time.Time { return time.Unix(1_900_000_000, 0) }
 		g.n.apply(true, subs.Wrap(subs.Create{ID: "g", Config: subs.Config{Kind: subs.FetchOnly, Pattern: "*", LeaseTTL: time.Minute}}))
 		g.write("a", "0")

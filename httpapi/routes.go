@@ -7,7 +7,6 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"mainstem/auth"
 	"mainstem/httpapi/folders"
 	"mainstem/httpapi/problem"
 	"mainstem/httpapi/request"
@@ -79,11 +78,8 @@ func (s *Server) registerSubscriptionRoutes(root string) {
 	a := &subscriptions.API{
 		Replica: s.replica, Subscriptions: s.cfg.Subscriptions, Webhooks: s.cfg.Webhooks, DeliveryErrors: s.cfg.DeliveryErrors,
 		Base: s.base, Aliases: s.aliases, PublicURL: s.cfg.PublicURL,
-		Groups: s.groups(), Readers: s.readers, InlineMessages: s.cfg.InlineMessages,
+		Groups: s.groups(), Readers: s.readers,
 		Quota: subs.Quota{PerClient: s.cfg.ClientSubscriptionsMax, PerStream: s.cfg.StreamSubscriptionsMax},
-	}
-	if own, ok := s.cfg.Authenticator.(*auth.Authenticator); ok {
-		a.HasAuthService = own.ForwardAuth != nil
 	}
 	add := func(path string, needs request.Needs, h request.Handler, methods ...string) {
 		s.route(root+path, request.Route{Operation: request.Subscriptions, Needs: needs, Handle: h, Audit: a.Audit}, methods...)

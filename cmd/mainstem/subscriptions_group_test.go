@@ -70,7 +70,7 @@ func TestAnOperatorFindsAndSkipsAFailingMessage(t *testing.T) {
 	}
 }
 
-// failThirdMessage also checks that `mainstem dev` returns the messages inline.
+// failThirdMessage also checks that the fetch returns the messages inline.
 func failThirdMessage(t *testing.T, fetchURL string) {
 	res, err := http.Post(fetchURL, "application/json", strings.NewReader(`{"worker":"pod/1"}`))
 	if err != nil {

@@ -8,7 +8,6 @@ import (
 	"strconv"
 
 	"mainstem/httpapi/admit"
-	"mainstem/httpapi/forwarded"
 	"mainstem/httpapi/request"
 	"mainstem/stream"
 	"mainstem/stream/subs"
@@ -59,14 +58,10 @@ const (
 	responseTimesMax, timeBytes = 100_000, 34
 )
 
-// mayInline reports whether the response may contain data of a stream. A proxy or an authorisation service that decides by the path
-// has not seen this stream, so its clients must read the data with a GET.
+// mayInline reports whether the response may contain data of a stream. An authorisation service has not seen the name of this
+// stream, so its clients must read the data with a GET.
 func (a *API) mayInline(c *request.Context, name stream.Name) bool {
-	p := c.Principal
-	if a.HasAuthService || p != nil && p.RequestOnly() || !c.CanRead(name) {
-		return false
-	}
-	return a.InlineMessages || p != nil && !forwarded.IsProxied(c.Request())
+	return c.CanRead(name) && (c.Principal == nil || !c.Principal.IsOfService())
 }
 
 func (f *fetch) respond(q *fetchRequest) error {

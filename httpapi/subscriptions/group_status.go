@@ -8,7 +8,6 @@ import (
 
 	"mainstem/auth"
 	"mainstem/cluster/doctor/triage"
-	"mainstem/httpapi/forwarded"
 	"mainstem/httpapi/request"
 	"mainstem/stream"
 	"mainstem/stream/subs"
@@ -135,8 +134,5 @@ func (a *API) nextIndex(l subs.LinkInfo) (index uint64, ok bool) {
 
 // mayShowError reports whether the client may see the error of a handler, which can quote a message.
 func (a *API) mayShowError(c *request.Context, name stream.Name) bool {
-	if p := c.Principal; p != nil {
-		return p.Can(auth.Admin, "") || a.mayInline(c, name)
-	}
-	return a.InlineMessages || !forwarded.IsProxied(c.Request())
+	return c.Principal == nil || c.Principal.Can(auth.Admin, "") || a.mayInline(c, name)
 }

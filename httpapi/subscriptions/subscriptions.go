@@ -91,9 +91,6 @@ type API struct {
 	PublicURL string
 	Quota     subs.Quota // of a client without the permission admin
 
-	InlineMessages bool
-	HasAuthService bool // It can refuse a read even to a client that it has made an administrator.
-
 	growing growingUsers
 	turns   turns
 	sent    sentBounds

@@ -40,10 +40,6 @@ func httpSettings(c *Config) []setting {
 			value: boolean(&c.HTTP.StateOffsets),
 			usage: "Adds the end offset of the append to each event of the State Protocol in responses to reads, as " +
 				"headers.offset."},
-		{key: "http.inline_messages", flag: "inline-messages", def: "false", devDef: "true",
-			value: boolean(&c.HTTP.InlineMessages),
-			usage: "Lets a consumer's fetch return messages also without access control and behind a proxy, which saves a " +
-				"read for each stream. Every client that may fetch then gets them, whatever a proxy checks."},
 		{key: "http.disable_compression", flag: "disable-compression", def: "false",
 			value: boolean(&c.HTTP.DisableCompression),
 			usage: "Ignores Accept-Encoding, so that reads are never compressed. This saves CPU time if all clients " +

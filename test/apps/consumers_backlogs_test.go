@@ -99,7 +99,7 @@ func (s scene) startMetered(callTime time.Duration, isShared, byOffset bool) {
 
 func (m downloadMeter) RoundTrip(r *http.Request) (*http.Response, error) {
 	if m.byOffset {
-		r.Header.Set("X-Forwarded-For", "127.0.0.1")
+		r.Header.Set("Authorization", serviceCredential)
 	}
 	res, err := http.DefaultTransport.RoundTrip(r)
 	if err != nil || res.StatusCode != http.StatusOK {

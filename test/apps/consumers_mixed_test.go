@@ -39,8 +39,8 @@ func TestConsumersOfAllLanguagesShareASubscription(t *testing.T) {
 	cluster, audit := harness.NewCluster(t, 3), new(leaseAudit)
 	var urls []string
 	for i, node := range cluster.Nodes {
-		if i > 0 { // The workers of the first node read by offset.
-			node.Args = append(slices.Clip(node.Args), "--inline-messages")
+		if i == 0 { // Its workers read by offset.
+			node.Args = slices.Concat(node.Args, harness.AuthServiceArgs(t, ""))
 		}
 		urls = append(urls, serveProxy(t, node.Addr, audit))
 	}
@@ -65,7 +65,7 @@ func TestConsumersDeployBesideThePreviousRelease(t *testing.T) {
 	harness.Output(t, dir, "tar", "-xf", "sdk.tar")
 	harness.Output(t, dir, "ln", "-s", filepath.Join(root, "sdk/js/node_modules"))
 	node := strings.TrimSpace(harness.Output(t, root, "bash", "sdk/js/setup.sh", "node"))
-	cluster := harness.StartCluster(t, 3, "--inline-messages")
+	cluster := harness.StartCluster(t, 3)
 	g := newMixedGroup(t, cluster, cluster.URLs(), "deploy")
 	old := []string{"old-1", "old-2"}
 	for _, name := range old {

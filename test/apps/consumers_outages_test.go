@@ -118,8 +118,8 @@ func (s scene) proxyWithoutNodes() {
 	s.equal("the messages", messagesOf(s.await(s.T, 2, "success", "")), []int{0, 1})
 }
 
-// behindProxy returns the scene with the URL of a proxy, which responds by itself if status returns one. The proxy adds
-// X-Forwarded-For, so fetch responses contain no messages.
+// behindProxy returns the scene with the URL of a proxy, which responds by itself if status returns one. The proxy sends
+// serviceCredential, so fetch responses contain no messages.
 func (s scene) behindProxy(status func(*http.Request) int) scene {
 	target, err := url.Parse(s.url)
 	s.check(err)
@@ -130,6 +130,7 @@ func (s scene) behindProxy(status func(*http.Request) int) scene {
 			http.Error(w, http.StatusText(code), code)
 			return
 		}
+		r.Header.Set("Authorization", serviceCredential)
 		proxy.ServeHTTP(w, r)
 	}))
 	s.Cleanup(server.Close)

@@ -25,6 +25,9 @@ import (
 // manyStreams is more than one fetch can lease.
 const manyStreams = 1050
 
+// serviceCredential is the header Authorization with which a worker must read its batches by offset.
+const serviceCredential = "Bearer of-the-service"
+
 var refusal = regexp.MustCompile(`\b401\b`)
 
 // scene is one situation for one language. It has its own folder, and a subscription with the same name.
@@ -68,7 +71,8 @@ func TestConsumersOfAllLanguages(t *testing.T) {
 func playScenes(t *testing.T, scenes map[string]func(scene)) {
 	harness.Parallel(t, harness.Busy)
 	keyPath, token := newServerToken(t)
-	node := harness.StartCluster(t, 1, "--auth-jwt-key", keyPath, "--webhooks-allow-insecure").Nodes[0]
+	args := append(harness.AuthServiceArgs(t, serviceCredential), "--auth-jwt-key", keyPath, "--webhooks-allow-insecure")
+	node := harness.StartCluster(t, 1, args...).Nodes[0]
 	c, err := client.New(client.Config{URL: node.URL() + "/v1/stream", Authorization: "Bearer " + token})
 	if err != nil {
 		t.Fatal(err)

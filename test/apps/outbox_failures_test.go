@@ -22,7 +22,7 @@ type outboxApp struct {
 
 func startOutboxApp(t *testing.T) outboxApp {
 	harness.Parallel(t, harness.Waiting)
-	app := outboxApp{startPostgres(t), harness.StartCluster(t, 1, "--inline-messages").Leader()}
+	app := outboxApp{startPostgres(t), harness.StartCluster(t, 1).Leader()}
 	app.install("schema.sql")
 	return app
 }

@@ -16,9 +16,7 @@ import (
 const consumersText = `One Node.js process consumes from a follower of [three nodes with delays](#three-nodes), over a link that also has a 1 ms round trip.
 Its handler only checks that each message arrives once and in order. Both systems sync each write to disk.
 
-- **Mainstem:** [´consume´](guides/subscriptions.md) of the JavaScript package, with its defaults and an API key. Without credentials, as
-  behind an authenticating proxy, each stream costs an extra read unless you set
-  [´http.inline_messages´](security.md#messages-in-a-fetch-response).
+- **Mainstem:** [´consume´](guides/subscriptions.md) of the JavaScript package, with its defaults and an API key.
 - **NATS:** a durable, replicated pull consumer of the official package ´@nats-io/jetstream´, without credentials. It asks for 1,000
   messages at a time and acknowledges each one. It reads one JetStream stream, which has a subject for each stream of Mainstem.
   NATS places the consumer's leader on a random node, so the number of network hops can differ between rounds.

@@ -20,27 +20,34 @@ func TestTheRubyWorkerOfTheGuide(t *testing.T) {
 		c, key := startWithAPIKey(t, 1, "create,append,read,admin")
 		checkRubyWorker(t, c.Nodes[0], key)
 	})
-	t.Run("batches with offsets", func(t *testing.T) { checkRubyWorker(t, harness.StartCluster(t, 1).Nodes[0], "") })
+	t.Run("batches with offsets", func(t *testing.T) { checkRubyWorker(t, startWithOffsets(t), serviceToken) })
 	t.Run("a message that Ruby cannot parse", checkUnreadableMessage)
 	t.Run("bad data by offset", checkBadDataByOffset)
+}
+
+const serviceToken = "of-the-service"
+
+// startWithOffsets starts a node whose fetches return offsets to the holder of serviceToken.
+func startWithOffsets(t *testing.T) *harness.Node {
+	return harness.StartCluster(t, 1, harness.AuthServiceArgs(t, "Bearer "+serviceToken)...).Nodes[0]
 }
 
 // Each of these streams must block visibly at its bad message, and at no earlier one.
 func checkBadDataByOffset(t *testing.T) {
 	const subscription = "__ds/subscriptions/labels"
-	n := harness.StartCluster(t, 1).Nodes[0]
+	n, authorization := startWithOffsets(t), "Bearer "+serviceToken
 	for _, put := range [][3]string{
 		{subscription, "application/json", `{"type":"fetch","pattern":"parcels/*"}`},
 		{"parcels/deep", "application/json", `[{"to":"ada"},{"to":"bob"},` + strings.Repeat("[", 200) + strings.Repeat("]", 201)},
 		{"parcels/text", "text/plain", `[{"to":"cy"},{"to":"dan"}]`},
 	} {
 		harness.Eventually(t, time.Minute, put[0], func() error {
-			return succeeded(n.Client().Create(put[0], harness.Headers("Content-Type", put[1]), put[2]))
+			return succeeded(n.Client().Create(put[0], harness.Headers("Content-Type", put[1], "Authorization", authorization), put[2]))
 		})
 	}
-	log := startRubyWorker(t, n, "")
+	log := startRubyWorker(t, n, serviceToken)
 	harness.Eventually(t, 2*time.Minute, "both errors", func() error {
-		a, err := n.Client().Get("/v1/stream/"+subscription, nil)
+		a, err := n.Client().Get("/v1/stream/"+subscription, harness.Headers("Authorization", authorization))
 		for _, want := range []string{`"index":2,`, "too deep", "parcels/text is not JSON"} {
 			if !strings.Contains(string(a.Body), want) {
 				return fmt.Errorf("got %s, error %v, want %q", a.Body, err, want)
@@ -55,7 +62,7 @@ func checkBadDataByOffset(t *testing.T) {
 
 // The inline message makes the whole fetch response unreadable, and each retry gets its batch again.
 func checkUnreadableMessage(t *testing.T) {
-	n := harness.StartCluster(t, 1, "--inline-messages").Nodes[0]
+	n := harness.StartCluster(t, 1).Nodes[0]
 	for _, put := range [][2]string{
 		{"__ds/subscriptions/labels", `{"type":"fetch","pattern":"parcels/*"}`},
 		{"parcels/1", strings.Repeat("[", 200) + strings.Repeat("]", 200)},

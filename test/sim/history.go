@@ -63,6 +63,7 @@ type Op struct {
 	Closed     bool          `json:",omitempty"`
 	Stale      bool          `json:",omitempty"`
 	Earliest   stream.Offset // earliest retained offset of a trimmed stream
+	Resolved   bool          `json:",omitempty"` // the response is a redirect to From, or a private read from there
 	FirstEvent bool          `json:",omitempty"` // it is the first event of an SSE connection, which needs a read index
 }
 

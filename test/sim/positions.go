@@ -76,14 +76,14 @@ func (c *client) appendWithCheckpoint(name, checkpoint string) {
 }
 
 // wantPosition checks that a position is at an offset, or after it unless exact is true. It returns the
-// offset of the redirect, or the zero value.
+// offset of the position, or the zero value.
 func (c *client) wantPosition(name, position string, want stream.Offset, exact bool) stream.Offset {
 	if !c.nextNode() {
 		return stream.Offset{}
 	}
 	o := c.do(&Op{Kind: Resolve, Stream: name, Position: position}, "GET", "?offset="+position, nil, "")
 	c.checkRejection(o)
-	if o.Status == 200 || o.Status == 307 && (o.From.Pos < want.Pos || exact && o.From != want) {
+	if o.Status == 200 && !o.Resolved || o.Resolved && (o.From.Pos < want.Pos || exact && o.From != want) {
 		c.History.Errorf("the position %s is not at %v: %v", position, want, o)
 	}
 	return o.From
@@ -92,6 +92,8 @@ func (c *client) wantPosition(name, position string, want stream.Offset, exact b
 // recordPosition records the numbers in a response, and the offset of a page or a redirect as From.
 func (o *Op) recordPosition(r Reply) {
 	o.Index, o.NextIndex = r.Header.Get("Stream-Index"), r.Header.Get("Stream-Next-Index")
+	isPrivate := strings.Contains(r.Header.Get("Vary"), "Authorization")
+	o.Resolved = o.Kind == Resolve && (r.Status == 307 || r.Status == 200 && isPrivate)
 	if from, err := stream.ParseOffset(r.Header.Get("Stream-Start-Offset") +
 		strings.TrimPrefix(r.Header.Get("Location"), "?offset=")); err == nil {
 		o.From = from
@@ -111,10 +113,10 @@ func (r *Report) checkNumbers(ops []*Op, final Final) {
 			return a.Kind == Append && a.Position == o.Position &&
 				strings.HasPrefix(final.Body[min(o.From.Pos, uint64(len(final.Body))):], a.Data)
 		}
-		if o.Status == 307 && strings.HasPrefix(o.Position, "checkpoint:") && !slices.ContainsFunc(ops, isNamed) {
+		if o.Resolved && strings.HasPrefix(o.Position, "checkpoint:") && !slices.ContainsFunc(ops, isNamed) {
 			r.errorf("leads to no append with this checkpoint: %v", o)
 		}
-		if o.Kind == Page && o.Status == 200 || o.Kind == Resolve && o.Status == 307 {
+		if o.Kind == Page && o.Status == 200 || o.Resolved {
 			r.Counts[string(o.Kind)+"s"]++
 		}
 	}

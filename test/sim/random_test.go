@@ -31,7 +31,10 @@ func scenario(t *testing.T, seed uint64, duration time.Duration, change func(*Op
 				cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = 100, 3*time.Second, 50
 			},
 			HTTP: func(cfg *httpapi.Config) {
-				cfg.ChunkBytes, cfg.InlineMessages = trialChunk, seed%2 == 0
+				cfg.ChunkBytes = trialChunk
+				if seed%2 == 1 {
+					cfg.Authenticator = authenticatorWithOffsets(t)
+				}
 				cfg.LongPollTimeout, cfg.SSEReconnectInterval, cfg.SSEKeepAlive = 3*time.Second, 10*time.Second, 2*time.Second
 			},
 		}
