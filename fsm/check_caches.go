@@ -71,14 +71,12 @@ func (c *streamCache) names() (names []stream.Name) {
 		for name := range s.states {
 			names = append(names, name)
 		}
-		if packed := s.packed.cache.Load(); packed != nil && i == 0 {
-			for it := packed.NewIterator(); ; {
-				entry := it.Next()
-				if entry == nil {
-					break
-				}
+		if i == 0 {
+			s.packed.mu.Lock()
+			for entry := range s.packed.entries {
 				names = append(names, stream.Name(entry.Key))
 			}
+			s.packed.mu.Unlock()
 		}
 		s.mu.RUnlock()
 	}

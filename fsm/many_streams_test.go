@@ -198,3 +198,18 @@ func TestAppendsWithAConsumerAreCommittedInTheBackground(t *testing.T) {
 	}
 	background.WaitCommitted()
 }
+
+func TestThePackedCacheKeepsItsStatesWhenItGrows(t *testing.T) {
+	const streams = 8000 // 512 KiB hold about 5,000.
+	n := openNode(t, vfs.NewMem(), fsm.Config{CachedStreams: 1024, PackedStateBytes: 4 << 20})
+	for i := 0; i < streams; i += 500 {
+		var commands []stream.Command
+		for j := range 500 {
+			commands = append(commands, create(stream.Name(fmt.Sprintf("devices/%032d", i+j)), ""))
+		}
+		n.mustAt(stream.FeatureLevel, commands...)
+	}
+	if checked, err := n.CheckCaches(); err != nil || checked.States < streams-10 {
+		t.Errorf("got %+v, %v; want all states but the few that have filled the first cache", checked, err)
+	}
+}

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"sync"
-	"sync/atomic"
 
 	"github.com/coocood/freecache"
 
@@ -23,30 +22,43 @@ const (
 // The caller of each method holds the lock of the stream's shard.
 type packedStates struct {
 	bytesMax int
-	cache    atomic.Pointer[freecache.Cache] // nil until it is needed
 
-	growing  sync.Mutex // guards hasGrown
-	hasGrown bool
+	mu    sync.RWMutex     // guards the following fields; the cache has locks of its own
+	cache *freecache.Cache // nil until it is needed
+	bytes int
 }
 
-// grow returns the cache for new states. freecache allocates all of its memory at once and cannot be resized, so the
-// first cache has a sixteenth of the size, and an empty one of the full size replaces it when it is full.
-func (p *packedStates) grow() *freecache.Cache {
-	p.growing.Lock()
-	defer p.growing.Unlock()
-	if cache := p.cache.Load(); cache == nil {
-		p.cache.Store(freecache.NewCache(p.bytesMax / 16))
-	} else if !p.hasGrown && cache.EvacuateCount() > 0 {
-		p.cache.Store(freecache.NewCache(p.bytesMax))
-		p.hasGrown = true
+// grow allocates the cache, or replaces one that is full with a larger one. freecache takes all of its memory at once, and
+// cannot be resized. The copy happens twice, and stops all lookups for up to a few tens of milliseconds.
+func (p *packedStates) grow() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.cache != nil && (p.bytes == p.bytesMax || p.cache.EvacuateCount() == 0) {
+		return
 	}
-	return p.cache.Load()
+	p.bytes = min(max(4*p.bytes, p.bytesMax/16+1, packedBytesMin), p.bytesMax)
+	larger := freecache.NewCache(p.bytes)
+	for entry := range p.entries {
+		_ = larger.Set(entry.Key, entry.Value, 0) // It has fitted into a smaller cache.
+	}
+	p.cache = larger
+}
+
+// entries is an iter.Seq. The caller holds p.mu.
+func (p *packedStates) entries(yield func(*freecache.Entry) bool) {
+	if p.cache != nil {
+		it := p.cache.NewIterator()
+		for entry := it.Next(); entry != nil && yield(entry); entry = it.Next() {
+		}
+	}
 }
 
 // get returns a stream's state, or nil if it is not cached. The caller applies State.SkipErased.
 func (p *packedStates) get(name stream.Name) (s *stream.State) {
-	if cache := p.cache.Load(); cache != nil {
-		_ = cache.GetFn([]byte(name), func(value []byte) error { // Any error is a miss.
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	if p.cache != nil {
+		_ = p.cache.GetFn([]byte(name), func(value []byte) error { // Any error is a miss.
 			decoded, err := stream.DecodeState(value[:len(value)-int(value[len(value)-1])])
 			if err == nil {
 				s = &decoded
@@ -62,21 +74,25 @@ func (p *packedStates) putAll(states map[stream.Name]*stream.State) {
 	if p.bytesMax < packedBytesMin {
 		return
 	}
-	cache := p.grow()
+	p.grow()
+	p.mu.RLock()
+	defer p.mu.RUnlock()
 	var key, value []byte
 	for name, s := range states {
 		key, value = append(key[:0], name...), stream.AppendState(value[:0], s)
 		padding := packedPadding - len(value)%packedPadding
 		value = append(value, make([]byte, padding)...)
 		value[len(value)-1] = byte(padding)
-		if cache.Set(key, value, 0) != nil { // The state is too large, and an older version must not stay.
-			cache.Del(key)
+		if p.cache.Set(key, value, 0) != nil { // The state is too large, and an older version must not stay.
+			p.cache.Del(key)
 		}
 	}
 }
 
 func (p *packedStates) remove(name stream.Name) {
-	if cache := p.cache.Load(); cache != nil {
-		cache.Del([]byte(name))
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	if p.cache != nil {
+		p.cache.Del([]byte(name))
 	}
 }

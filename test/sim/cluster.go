@@ -127,7 +127,7 @@ func (c *Cluster) Start(id string) *Node {
 func (c *Cluster) TryStart(id string) (*Node, error) {
 	n, err := openNode(parts{
 		id: id, clock: c.clocks[id], addr: c.addr(id), host: newHost(c.Net.HostAt(id, c.addr(id))), disco: c.gossip.Node(id),
-		disk: c.disks[id], opts: &c.opts, members: c.IDs, restored: &c.restored, checkedAppends: &c.checkedAppends,
+		disk: c.disks[id], opts: &c.opts, members: c.IDs, restored: &c.restored, checkedAppends: &c.checkedAppends, checkedStates: &c.checkedStates,
 		fatal: func(err error) { c.t.Errorf("fatal error of %s: %v", id, err) },
 	})
 	if err != nil {
