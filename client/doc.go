@@ -35,8 +35,8 @@
 //
 // # Connections
 //
-// A burst of calls uses about 64 connections for reads and 64 for writes. Live reads, writers and consumers never
-// wait for one of these connections.
+// A burst of calls uses about 64 connections for reads and 64 for writes. Live reads, writers and a consumer's
+// fetch requests never wait for one of these connections.
 //
 // # Retries
 //

@@ -238,9 +238,9 @@ type AppendOptions struct {
 // is rejected before the server can check it for a duplicate, the error matches ErrOutcomeUnknown. Calling Append
 // again could then store the data twice, unless you set an ID or a Producer.
 //
-// The returned offset is normally the end of this append. After a retry, it can instead be a later tail that
-// includes other clients' appends. This happens only with an ID or a Producer, on other servers, or below feature
-// level 15.
+// The returned offset is normally the end of this append. After a retry or a duplicate, it can instead be a later
+// tail that includes other clients' appends. This happens only with an ID or a Producer, on other servers, or below
+// feature level 15.
 func (c *Client) Append(ctx context.Context, name string, data []byte, options AppendOptions) (next string, err error) {
 	info, err := c.AppendWithInfo(ctx, name, data, options)
 	return info.Next, err

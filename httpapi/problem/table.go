@@ -235,7 +235,7 @@ var (
 	_ = streams.add(Kind{Status: 403, Reason: "PRODUCER_FENCED", rejection: stream.ProducerFenced,
 		What: "a producer with a higher epoch has taken over", Remedy: "stop writing"})
 	TicketInvalid = streams.add(Kind{Status: 403, Reason: "TICKET_INVALID",
-		What: "the ticket was issued for another stream, folder, producer or cluster", Remedy: untouched + "send an ordinary request for this stream instead",
+		What: "the ticket is not valid for this stream, folder, producer or cluster", Remedy: untouched + "send an ordinary request for this stream instead",
 		Guide: "http-api.md#append-to-many-streams"})
 	TicketExpired = streams.add(Kind{Status: 403, Reason: "TICKET_EXPIRED",
 		What: "the ticket has expired", Remedy: untouched + "get a new ticket with an ordinary request"})
