@@ -4,8 +4,10 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"mainstem/httpapi"
@@ -53,6 +55,34 @@ func TestADirectTicketServesAllPermittedStreams(t *testing.T) {
 	if got := do(s, "GET", base+"own/first", "").text(); got != "a1" {
 		t.Fatalf("got %q, want a1", got)
 	}
+}
+
+func TestPartsCreateAStreamThatOnlyTheReplicaStillHas(t *testing.T) {
+	n := newNode(t)
+	s := serveDirectly(t, n, withRules())
+	p := part{"ticket": directTicket(t, s), "stream": "runs/1", "content_type": "text/plain"}
+	n.behind = newMachine(t)
+	n.apply(true, stream.Create{Name: "runs/1", ContentType: "text/plain"})
+	n.apply(false, stream.Delete{Name: "runs/1"})
+	parts := []part{partWith(p, "body", "a"), partWith(partWith(p, "stream", "runs/2"), "body", "x"), partWith(p, "body", "b")}
+	wantResults(t, share(t, s, parts), "204", "204", "204")
+	if got := do(s, "GET", base+"runs/1", "").text(); got != "ab" || !slices.Equal(n.rounds, []int{3, 2}) {
+		t.Fatalf("got %q after rounds of %v commands, want ab after rounds of 3 and 2", got, n.rounds)
+	}
+}
+
+func TestPartsWaitForTheirFirstAppendsTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serveDirectly(t, newNode(t), withRules())
+		p := part{"ticket": directTicket(t, s), "body": "1", "producer_id": "p", "producer_epoch": 0, "producer_seq": 1}
+		begin := time.Now()
+		wantResults(t, share(t, s, []part{partWith(p, "stream", "runs/1"), partWith(p, "stream", "runs/2"),
+			partWith(p, "stream", "runs/3"), partWith(partWith(p, "stream", "runs/3"), "producer_seq", 0)}),
+			"404 STREAM_NOT_FOUND", "404 STREAM_NOT_FOUND", "200", "200")
+		if took := time.Since(begin); took != 2*time.Second {
+			t.Fatalf("the request has waited for %v, want the 2 s of one append", took)
+		}
+	})
 }
 
 func TestADirectTicketIsOnlyForItsAddressClusterAndTime(t *testing.T) {
