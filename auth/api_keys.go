@@ -103,9 +103,6 @@ func isBlank(content []byte) bool { return len(bytes.TrimSpace(content)) == 0 }
 // keyInText matches an API key, or a long part of its beginning.
 var keyInText = regexp.MustCompile(apiKeyPrefix + `[A-Z2-7]{16,}`)
 
-// ContainsAPIKey reports whether a text contains something that looks like an API key.
-func ContainsAPIKey(text string) bool { return keyInText.MatchString(text) }
-
 // withoutKeys hides a key that was pasted into the file, because the status and the log show the error.
 func withoutKeys(err error) error {
 	if err == nil || !keyInText.MatchString(err.Error()) {

@@ -112,18 +112,6 @@ func (a *Authenticator) Authenticate(r *http.Request) (*Principal, *Rejection) {
 		"this server requires authentication; send Authorization: Bearer and a token")
 }
 
-// Identify returns the principal of a request that is refused for another reason, or nil if it has no valid credential. It
-// does not ask the authorisation service, and does not check the origin. The result must not be used to permit anything.
-func Identify(ctx context.Context, a *Authenticator, r *http.Request) *Principal {
-	credentials, _ := credentialsOf(r, a.cookie(), true) // A malformed request has none.
-	for _, c := range credentials {
-		if accepted, err := a.verify(ctx, c.token); err == nil {
-			return accepted.principal
-		}
-	}
-	return nil
-}
-
 // cookie returns the name of the cookie that can contain a token, or "".
 func (a *Authenticator) cookie() string {
 	if a.JWTs == nil {

@@ -33,11 +33,8 @@ func unauthorized(reason, detail string) *Rejection {
 
 // unknownCredential returns the rejection of a credential that no method of authentication could examine.
 func unknownCredential(detail string) *Rejection {
-	return &Rejection{Status: http.StatusUnauthorized, Reason: "BAD_CREDENTIALS", Detail: detail, Cause: ErrUnknownCredential}
+	return &Rejection{Status: http.StatusUnauthorized, Reason: "BAD_CREDENTIALS", Detail: detail}
 }
-
-// ErrUnknownCredential is the Cause of the Rejection of a credential that is malformed or of no known kind.
-var ErrUnknownCredential = errors.New("the credential is unknown")
 
 // FormerKeyError is the Cause of the Rejection of an API key that has expired, or that was removed recently.
 type FormerKeyError struct {
@@ -96,8 +93,6 @@ func rejectionOf(c credential, err error) *Rejection {
 			token.Backend = refused.client
 		}
 		rejection.Cause = token
-	} else {
-		rejection.Cause = ErrUnknownCredential
 	}
 	return rejection
 }

@@ -1652,6 +1652,24 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/cluster/top:
+    get:
+      operationId: getTop
+      tags: [cluster]
+      summary: Get the busiest and the most refused clients, streams and folders
+      security:
+        - {adminToken: []}
+      responses:
+        '200':
+          description: The top lists of all members.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/Top'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/cluster/doctor:
     get:
       operationId: runDoctor
@@ -3180,7 +3198,7 @@ components:
             - {$ref: '#/components/schemas/FailingSubscriptions'}
             - {type: 'null'}
         limits: {type: array, items: {$ref: '#/components/schemas/LimitUse'}, description: Each on the member with the highest use.}
-        most_refused: {type: array, items: {$ref: '#/components/schemas/Refusals'}, description: The ten highest counts of all members.}
+        most_refused: {type: array, items: {$ref: '#/components/schemas/Tally'}, description: The ten highest counts of refusals by limits.}
     LimitUse:
       type: object
       required: [limit, node, used, max]
@@ -3189,15 +3207,28 @@ components:
         node: {type: string}
         used: {type: integer, format: int64}
         max: {type: integer, format: int64}
-    Refusals:
+    Top:
       type: object
-      required: [party, name, reason, count]
+      required: [requests, lists, missing]
+      properties:
+        requests: {type: integer, format: int64, description: Of all clients in the last five to ten minutes.}
+        lists:
+          description: >-
+            Up to ten rows each, the highest count first. `clients`, `streams` and `folders` have the most requests.
+            `backends`, `limits`, `requests` and `conflicts` have the most refusals of their kind.
+          type: object
+          additionalProperties: {type: array, items: {$ref: '#/components/schemas/Tally'}}
+        missing: {type: array, items: {type: string}, description: 'Members that did not respond, or are older than version 0.9.0.'}
+    Tally:
+      type: object
+      required: [party, name, count]
       properties:
         party: {type: string, enum: [client, folder, stream]}
         name: {type: string, description: Cut after 200 bytes.}
-        reason: {type: string}
-        limit: {type: string, description: The key of the setting. Absent for a fixed limit.}
-        count: {type: integer, format: int64, description: In the last five to ten minutes. Too low if very many were refused.}
+        reason: {type: string, description: Of the refusals. Absent in the lists of the busiest.}
+        limit: {type: string, description: The key of the setting that has refused the requests. Absent for a fixed limit.}
+        detail: {type: string, description: Explains a refusal that no limit has caused.}
+        count: {type: integer, format: int64, description: The requests in the last five to ten minutes. An estimate on a busy cluster.}
     Point:
       type: object
       required: [appends_per_second, live_readers]

@@ -35,6 +35,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"mainstem/auth"
+	"mainstem/cluster/vitals"
 	"mainstem/httpapi"
 	"mainstem/httpapi/fastpath"
 	"mainstem/stream"
@@ -127,6 +128,7 @@ type way struct {
 	fast   *fastpath.Server // nil without the fast path
 	log    logBuffer
 	spans  *tracetest.SpanRecorder
+	vitals *vitals.Monitor
 
 	conn         net.Conn
 	in           *bufio.Reader
@@ -137,7 +139,7 @@ type way struct {
 var wayStreams = []string{"json", "text", "closing", "full/a", "auto/a", "auto/b", "missing", "a/../b"}
 
 func (w *world) newWay(hasFastPath bool) *way {
-	y := &way{world: w, node: newNode(w.t), spans: tracetest.NewSpanRecorder()}
+	y := &way{world: w, node: newNode(w.t), spans: tracetest.NewSpanRecorder(), vitals: runVitals(w.t)}
 	y.node.now = w.now
 	for _, name := range wayStreams[:4] {
 		y.node.apply(false, stream.Create{Name: stream.Name(name), ContentType: stream.ContentType(typeOfWayStream(name))})
@@ -148,6 +150,7 @@ func (w *world) newWay(hasFastPath bool) *way {
 		Quotas: []httpapi.FolderQuota{{Folders: "full/", BytesMax: 1000}},
 		Log:    slog.New(slog.NewJSONHandler(&y.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		Tracer: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(y.spans)).Tracer("test"),
+		Vitals: y.vitals,
 	})
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(res http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/warm-up" {

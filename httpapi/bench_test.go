@@ -129,6 +129,16 @@ func BenchmarkAppend(b *testing.B) {
 	benchmark(b, benchmarkServer(b, immediateBackend{}), http.MethodPost, "/v1/stream/s", strings.Repeat("x", 256))
 }
 
+// BenchmarkAppendWithTopLists differs from BenchmarkAppend by the counts for `mainstem top`.
+func BenchmarkAppendWithTopLists(b *testing.B) {
+	var i immediateBackend
+	s, err := httpapi.New(httpapi.Config{Vitals: runVitals(b)}, i, i, i)
+	if err != nil {
+		b.Fatal(err)
+	}
+	benchmark(b, s, http.MethodPost, "/v1/stream/s", strings.Repeat("x", 256))
+}
+
 // BenchmarkAppendWithQuota differs from BenchmarkAppend by the check of a quota.
 func BenchmarkAppendWithQuota(b *testing.B) {
 	var i immediateBackend

@@ -296,7 +296,7 @@ func (r *reclaimer) round(ctx context.Context, kind roundKind, purge uint64) (co
 	}
 	r.Machine.DropCaches()
 	if purge > r.tables.Backlog().Purged { // The erases of single streams are too frequent for a useful list.
-		r.Vitals.ForgetRefusals()
+		r.Vitals.ForgetNames()
 	}
 	if err := r.Tier.PurgeCaches(); err != nil {
 		return compacted, err

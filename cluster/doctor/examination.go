@@ -16,7 +16,8 @@ type Examination struct {
 	Members     []Member
 	Directories []Directory
 	Failing     *FailingSubscriptions // nil if unknown
-	Refused     []vitals.Refusals     // the most refused of all members; nil if unknown
+	Refused     []vitals.Tally        // whom the limits of all members have refused most; nil if unknown
+	Top         *vitals.Top           // nil if unknown
 	// TokenVariable is the name of the environment variable with the admin token. Some fixes
 	// mention it.
 	TokenVariable string

@@ -57,8 +57,8 @@ func (l Level) rank() int { return slices.Index([]Level{OK, Unknown, Warning, Cr
 // WithoutInput reports whether the check had no input from any node.
 func (f Finding) WithoutInput() bool { return f.Level == Unknown && f.Node == "" }
 
-// IsNotice reports whether the finding is a condition that is no problem itself, but can explain one.
-func (f Finding) IsNotice() bool { return f.Level == OK && f.Condition != "" }
+// IsNotice reports whether the finding is no problem itself, but can explain one.
+func (f Finding) IsNotice() bool { return f.Level == OK && f.Fix != "" }
 
 // rank puts a notice before the other findings of its level.
 func (f Finding) rank() int {
@@ -97,6 +97,7 @@ type result struct {
 	fix     string // replaces the fix of the check
 	risk    string // replaces the risk of the check
 
+	isNotice  bool                 // shows the risk and the fix at the level OK, as for a condition
 	condition conditions.Condition // zero if the check has found it
 }
 
@@ -126,7 +127,7 @@ func (x Examination) Findings() []Finding {
 	for _, c := range withOtherConditions(checks, standing) {
 		for _, r := range x.results(c, x.resultsOf(c.name, standing)) {
 			f := Finding{Level: r.level, Check: c.name, Node: r.node, Message: r.message, Condition: r.condition.Kind, Since: r.condition.Since}
-			if r.level != OK || f.IsNotice() {
+			if r.level != OK || f.Condition != "" || r.isNotice {
 				f.Risk, f.Fix = cmp.Or(r.risk, c.risk), cmp.Or(r.fix, c.fix)
 			}
 			if r.level.AtLeast(Warning) || f.IsNotice() {

@@ -36,8 +36,8 @@ type Config struct {
 // Monitor watches the limits and the tasks of one node. It is safe for concurrent use. A nil Monitor ignores WatchLimit
 // and all that it should count.
 type Monitor struct {
-	cfg     Config
-	refused refusalCounts
+	cfg Config
+	top topLists
 
 	mu     sync.Mutex // guards the slices, which only grow
 	limits []*watchedLimit
@@ -81,7 +81,7 @@ func (m *Monitor) faults(kind *conditions.Kind) (faults []conditions.Fault) {
 	return faults
 }
 
-// Run checks the tasks, logs the faults, and forgets old refusals until ctx ends.
+// Run checks the tasks, logs the faults, and forgets old names until ctx ends.
 func (m *Monitor) Run(ctx context.Context) {
 	for round := 1; ; round++ {
 		select {
@@ -92,7 +92,7 @@ func (m *Monitor) Run(ctx context.Context) {
 		if round%taskChecks == 0 {
 			m.checkTasks(ctx)
 		}
-		m.refused.expire()
+		m.top.tick()
 		m.logFaults()
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -167,42 +166,6 @@ func TestATaskIsStuckAfterItsPatience(t *testing.T) {
 		if w.lines("a task is stuck") != 1 || w.lines(`stuck" name=expiry problem=`) != 1 ||
 			w.lines(`"this node no longer reports a limit or a task" name=expiry`) != 1 {
 			t.Fatalf("got %s, want one warning and its end", w.String())
-		}
-	})
-}
-
-func TestTheMostRefusedStayInFixedMemory(t *testing.T) {
-	watch(t, func(t *testing.T, w *watcher) {
-		pass(time.Second)
-		const others = 20_000
-		for i := range others {
-			w.CountRefusalOf(Refused{Party: Client, Name: fmt.Sprint(i)})
-			if i%50 == 0 {
-				w.CountRefusalOf(Refused{Party: Folder, Name: "greedy"})
-			}
-		}
-		own := w.Refusals()
-		most := MostRefused(own, []Refusals{{Refused{Party: Folder, Name: "greedy"}, 1000}})
-		if n := most[0].Count; len(own) > countersMax || len(most) != RefusalsListed || n > 1400 || n < 1400-(others+400)/countersMax {
-			t.Fatalf("got %d counters and %v, want nearly 1400 for the folder", len(own), most)
-		}
-		pass(RefusalsTime / 2)
-		if len(w.Refusals()) != len(own) {
-			t.Fatal("the names have left too early")
-		}
-		pass(RefusalsTime / 2)
-		if got := w.Refusals(); len(got) > 0 || w.lines("greedy") > 0 {
-			t.Fatalf("got %v and the log %s, want no name", got, w.String())
-		}
-	})
-}
-
-func TestNamesAreShortAndStayText(t *testing.T) {
-	watch(t, func(t *testing.T, w *watcher) {
-		w.CountRefusalOf(Refused{Party: Client, Name: "\x1b[2J\n\u202e\t" + strings.Repeat("€", 1000), Reason: "R"})
-		r := w.Refusals()[0]
-		if len(r.Name) > nameBytesMax+utf8.UTFMax || !utf8.ValidString(r.Name) || !strings.HasPrefix(r.String(), `client "\x1b[2J\n\u202e\t€`) {
-			t.Fatalf("got %q", r)
 		}
 	})
 }

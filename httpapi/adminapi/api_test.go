@@ -58,6 +58,7 @@ func (f *fakeNode) LastBackup() (last datadir.LastBackup, _ error)             {
 func (f *fakeNode) SaveLastBackup(datadir.LastBackup) error                    { return f.record("backup") }
 func (f *fakeNode) MemberPage(context.Context, string, string) ([]byte, error) { return nil, nil }
 func (f *fakeNode) Overview(context.Context) wire.Overview                     { return wire.Overview{} }
+func (f *fakeNode) Top(context.Context) wire.Top                               { return wire.Top{} }
 func (f *fakeNode) Findings(context.Context) []doctor.Finding                  { return nil }
 
 const testToken = "admin-token-of-this-test"

@@ -12,6 +12,7 @@ import (
 // Overview combines data of all members. *overview.Collector implements it.
 type Overview interface {
 	Overview(ctx context.Context) wire.Overview
+	Top(ctx context.Context) wire.Top
 	Findings(ctx context.Context) []doctor.Finding
 	// MemberPage returns a page of a member, such as wire.PageStatus.
 	MemberPage(ctx context.Context, id, page string) ([]byte, error)
@@ -21,6 +22,9 @@ func overviewRoutes(o Overview) []route {
 	routes := []route{
 		{"GET " + wire.OverviewPath, adminsIfAccessControl, func(w http.ResponseWriter, r *http.Request) {
 			writeJSON(w, o.Overview(r.Context()))
+		}},
+		{"GET " + wire.TopPath, admins, func(w http.ResponseWriter, r *http.Request) {
+			writeJSON(w, o.Top(r.Context()))
 		}},
 		{"GET " + wire.DoctorPath, admins, func(w http.ResponseWriter, r *http.Request) {
 			writeJSON(w, doctor.NewReport(o.Findings(r.Context())))

@@ -28,6 +28,7 @@ const (
 	topicActivity       = "activity"        // activity
 	topicEvents         = "events"          // []wire.Event
 	topicDiagnosis      = "diagnosis"       // diagnosis
+	topicTop            = "top"             // vitals.Top
 	topicLog            = "log"             // lines of JSON
 	topicDeliveryErrors = "delivery-errors" // texts by the number of the subscription
 )
@@ -37,7 +38,7 @@ type activity struct {
 	Events   []wire.Event
 	Backup   datadir.LastBackup
 	Limits   []vitals.Use
-	Refusals []vitals.Refusals
+	Refusals []vitals.Tally
 }
 
 type diagnosis struct {
@@ -46,7 +47,8 @@ type diagnosis struct {
 	Settings   []wire.Setting
 	Profile    string
 	KeyDigests map[string]string
-	Refusals   []vitals.Refusals
+	Refusals   []vitals.Tally
+	Top        vitals.Top // empty before version 0.9.0
 }
 
 // Cluster reaches the members. *cluster.Node implements it.
@@ -83,6 +85,7 @@ type Collector struct {
 	loops   sync.WaitGroup
 
 	overview       cached[wire.Overview]
+	top            cached[wire.Top]
 	findings       cached[[]doctor.Finding]
 	deliveryErrors cached[map[uint64]string]
 
@@ -121,7 +124,7 @@ func (c *Collector) Describe(ctx context.Context, topic string) ([]byte, error) 
 		c.mu.Lock()
 		a := activity{Samples: slices.Clone(c.history.samples), Events: slices.Clone(c.timeline.events), Backup: backup}
 		c.mu.Unlock()
-		a.Limits, a.Refusals = c.cfg.Vitals.Uses(), c.cfg.Vitals.Refusals()
+		a.Limits, a.Refusals = c.cfg.Vitals.Uses(), c.cfg.Vitals.Tallies(vitals.RefusedByLimits)
 		return json.Marshal(a)
 	case topicEvents:
 		c.mu.Lock()
@@ -136,7 +139,9 @@ func (c *Collector) Describe(ctx context.Context, topic string) ([]byte, error) 
 		}
 		own := c.cfg.Settings()
 		return json.Marshal(diagnosis{c.cfg.Cluster.Status(ctx), text.String(), own.Settings, own.Profile, own.KeyDigests,
-			c.cfg.Vitals.Refusals()})
+			c.cfg.Vitals.Tallies(vitals.RefusedByLimits), c.cfg.Vitals.Top()})
+	case topicTop:
+		return json.Marshal(c.cfg.Vitals.Top())
 	case topicLog:
 		return c.cfg.RecentLog(), nil
 	case topicDeliveryErrors:
@@ -205,6 +210,22 @@ func (c *Collector) Overview(ctx context.Context) wire.Overview {
 	return c.overview.get(ctx, c.combine)
 }
 
+// Top returns the top lists of all members that respond.
+func (c *Collector) Top(ctx context.Context) wire.Top {
+	return c.top.get(ctx, func(ctx context.Context) wire.Top {
+		var tops []vitals.Top
+		missing := []string{}
+		for _, r := range askAll[vitals.Top](ctx, c.cfg.Cluster, topicTop) {
+			if r.err != nil {
+				missing = append(missing, r.id)
+				continue
+			}
+			tops = append(tops, r.data)
+		}
+		return wire.Top{Top: vitals.SumTops(tops), Missing: missing}
+	})
+}
+
 // Findings runs the checks of the doctor with the data of all members.
 func (c *Collector) Findings(ctx context.Context) []doctor.Finding {
 	return c.findings.get(ctx, c.examine)
@@ -256,7 +277,7 @@ func (c *Collector) combine(ctx context.Context) wire.Overview {
 		Failing: c.failingSubscriptions(ctx), Limits: []vitals.Use{},
 	}
 	var histories [][]sample
-	var refusals []vitals.Refusals
+	var refusals []vitals.Tally
 	for _, r := range askAll[activity](ctx, c.cfg.Cluster, topicActivity) {
 		if r.err != nil {
 			o.Missing = append(o.Missing, r.id)
@@ -269,7 +290,7 @@ func (c *Collector) combine(ctx context.Context) wire.Overview {
 		}
 	}
 	slices.SortFunc(o.Backups, func(a, b wire.Backup) int { return b.TakenAt.Compare(a.TakenAt) })
-	o.History, o.Events, o.Refused = sumHistories(histories), mergeEvents(o.Events), vitals.MostRefused(refusals)
+	o.History, o.Events, o.Refused = sumHistories(histories), mergeEvents(o.Events), vitals.SumTallies(refusals)
 	return o
 }
 
@@ -289,7 +310,8 @@ func keepFullest(fullest, uses []vitals.Use) []vitals.Use {
 
 func (c *Collector) examine(ctx context.Context) []doctor.Finding {
 	x := doctor.Examination{At: time.Now(), TokenVariable: wire.TokenVariable, Failing: c.failingSubscriptions(ctx)}
-	var refusals []vitals.Refusals
+	var refusals []vitals.Tally
+	var tops []vitals.Top
 	for _, r := range askAll[diagnosis](ctx, c.cfg.Cluster, topicDiagnosis) {
 		m := doctor.Member{ID: r.id, Err: r.err}
 		if r.err == nil {
@@ -297,8 +319,9 @@ func (c *Collector) examine(ctx context.Context) []doctor.Finding {
 			m.Settings, m.KeyDigests = wire.SettingValues(r.data.Settings), r.data.KeyDigests
 		}
 		x.Members, refusals = append(x.Members, m), append(refusals, r.data.Refusals...)
+		tops = append(tops, r.data.Top)
 	}
-	x.Refused = vitals.MostRefused(refusals)
+	x.Refused, x.Top = vitals.SumTallies(refusals), new(vitals.SumTops(tops))
 	return x.Findings()
 }
 

@@ -8,8 +8,6 @@ import (
 	"strconv"
 
 	"mainstem/auth"
-	"mainstem/cluster/vitals"
-	"mainstem/httpapi/admit"
 	"mainstem/httpapi/header"
 	"mainstem/httpapi/problem"
 	"mainstem/internal/logname"
@@ -47,6 +45,7 @@ func (c *Context) writeError(err error) {
 		return
 	}
 	if rejection, ok := err.(*auth.Rejection); ok && rejection.Response != nil {
+		c.countRefusal(problem.Of(err))
 		c.writeServiceResponse(rejection)
 		return
 	}
@@ -86,30 +85,8 @@ func (c *Context) refusalOf(err error) *problem.Error {
 	}
 	c.Record.log.setProblem(refusal.Kind)
 	c.pipeline.metrics.errors.WithLabelValues(refusal.Kind.Reason).Inc()
-	if refusal.Kind.IsLimit() {
-		c.countRefusal(refusal)
-	}
+	c.countRefusal(refusal)
 	return refusal
-}
-
-// countRefusal reports the refusal of a limit to the operator, with its folder, its stream or else its client.
-func (c *Context) countRefusal(refusal *problem.Error) {
-	k, monitor := refusal.Kind, c.pipeline.cfg.Vitals
-	if k.Shared != nil {
-		monitor.CountRefusal(k.Shared)
-	}
-	r := vitals.Refused{Party: k.Party, Reason: k.Reason, Limit: k.Setting}
-	switch k.Party {
-	case vitals.Folder:
-		r.Name = refusal.Folder
-	case vitals.Stream:
-		name, _ := c.StreamName() // "" on other routes
-		r.Name = string(name)
-	}
-	if r.Name == "" {
-		r.Party, r.Name = vitals.Client, admit.ClientOf(c.Principal, c.request.RemoteAddr).String()
-	}
-	monitor.CountRefusalOf(r)
 }
 
 func (c *Context) problemBody(refusal *problem.Error, err error) []byte {

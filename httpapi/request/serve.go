@@ -166,6 +166,7 @@ func (c *Context) finish(panicked any) {
 	if panicked != nil {
 		c.recoverPanic(panicked)
 	}
+	c.countRequest(c.response.Status)
 	if !c.isDetached {
 		c.audit()
 		c.record(c.response.Status, c.response.Size)
@@ -239,6 +240,7 @@ func (c *Context) EndPart(success int, err error) (status int, problemBody []byt
 		refusal := c.refusalOf(err)
 		status, problemBody = refusal.Kind.Status, c.problemBody(refusal, err)
 	}
+	c.countRequest(status)
 	c.record(status, int64(len(problemBody)))
 	c.recycle()
 	return status, problemBody

@@ -198,15 +198,15 @@ func (s *server) routes() http.Handler {
 	}))
 }
 
-// protectConsoleEndpoints rejects other origins for the overview, the doctor, and an operator's changes to
-// a subscription, also if the console is off. The path of a subscription can begin with any alias.
+// protectConsoleEndpoints rejects other origins for the overview, the top lists, the doctor, and an operator's
+// changes to a subscription, also if the console is off. The path of a subscription can begin with any alias.
 func (s *server) protectConsoleEndpoints(next http.Handler) http.Handler {
 	protected := s.newConsole(console.APIs{}).OwnOriginsOnly(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		path := r.URL.Path
 		isManual := r.Method == http.MethodPost && strings.Contains(path, "/__ds/subscriptions/") &&
 			slices.Contains([]string{"wake", "rewind", "pause", "resume", "lease"}, path[strings.LastIndexByte(path, '/')+1:])
-		if isManual || path == wire.OverviewPath || path == wire.DoctorPath {
+		if isManual || path == wire.OverviewPath || path == wire.TopPath || path == wire.DoctorPath {
 			protected.ServeHTTP(w, r)
 			return
 		}

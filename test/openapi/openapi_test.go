@@ -250,7 +250,7 @@ func (n *node) callWebhook() {
 }
 
 func (n *node) callOperators() {
-	for _, id := range strings.Fields(`getAccess getConsoleSession getClusterStatus listMembers getOverview runDoctor getConfig
+	for _, id := range strings.Fields(`getAccess getConsoleSession getClusterStatus listMembers getOverview getTop runDoctor getConfig
 		getLog getChecksum repairTime rotateWebhookKey createBackup getTierStatus verifyTier getTierGarbage`) {
 		n.call(id, 200)
 	}

@@ -52,7 +52,7 @@ var schemaOfType = map[string]map[string]string{
 		"Change":       "", "Config": "NodeConfig", "Setting": "Setting", "RepairedTime": "RepairedTime", "Overview": "Overview",
 		"Point": "Point", "Event": "MemberEvent", "Backup": "Backup", "TierSummary": "TierSummary", "TierStatus": "TierStatus",
 		"TierHold": "TierHold", "TierVerified": "TierVerified", "TierGarbage": "TierGarbage", "TierObjects": "TierObjects",
-		"TierChange": "TierChange",
+		"TierChange": "TierChange", "Top": "",
 	},
 	"httpapi/console": {"session": "Session", "caller": "Caller", "APIs": "ServedAPIs"},
 	"auth":            {"Description": "Access", "Grant": "Grant"},

@@ -59,9 +59,9 @@ func printLimits(w io.Writer, uses []vitals.Use) {
 }
 
 // printRefused puts the name last, because it can be long.
-func printRefused(w io.Writer, refused []vitals.Refusals) {
+func printRefused(w io.Writer, refused []vitals.Tally) {
 	if len(refused) > 0 {
-		fmt.Fprintf(w, "\nMost refused in the last %.0f minutes:\nREQUESTS\tREASON\tLIMIT\tWHO\n", vitals.RefusalsTime.Minutes())
+		fmt.Fprintf(w, "\nMost refused in the last %.0f minutes:\nREQUESTS\tREASON\tLIMIT\tWHO\n", vitals.TopTime.Minutes())
 	}
 	for _, r := range refused {
 		fmt.Fprintf(w, "%d\t%s\t%s\t%s %s\n", r.Count, r.Reason, cmp.Or(r.Limit, "fixed"), r.Party, r.QuotedName())

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mainstem/cluster/doctor"
+	"mainstem/cluster/vitals"
 	"mainstem/httpapi/adminapi/wire"
 	"mainstem/storage/datadir"
 )
@@ -96,6 +97,7 @@ func (d *doctorCommand) examine(ctx context.Context) ([]doctor.Finding, error) {
 	}
 	o := d.overview(ctx, x.Members)
 	x.Failing, x.Refused = o.Failing, o.Refused
+	x.Top = d.top(ctx, x.Members)
 	return x.Findings(), nil
 }
 
@@ -108,6 +110,17 @@ func (d *doctorCommand) overview(ctx context.Context, members []doctor.Member) w
 		}
 	}
 	return wire.Overview{}
+}
+
+// top asks the nodes that the user has named. It returns nil if none has a recent version, or accepts the token.
+func (d *doctorCommand) top(ctx context.Context, members []doctor.Member) *vitals.Top {
+	for _, m := range members {
+		var top wire.Top
+		if m.Responds() && slices.Contains(d.urls, m.URL) && d.getJSON(ctx, m, wire.TopPath, &top) == nil {
+			return &top.Top
+		}
+	}
+	return nil
 }
 
 func count(findings []doctor.Finding, l doctor.Level) (n int) {

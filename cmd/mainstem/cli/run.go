@@ -82,7 +82,7 @@ func Commands(in Invocation) []*cobra.Command {
 	add(groupStream, newStreamCommand(in), newListCommand(in), newExportCommand(in), newImportCommand(in),
 		newSubscriptionCommand(in), newRunsCommand(in))
 	add(groupCluster, newClusterCommand(in), newAuthCommand(in), newBackupCommand(in), newRecoverCommand(in),
-		newTierCommand(in), newDoctorCommand(in), newDebugCommand(in), newHealthCommand(in), newBenchCommand(in))
+		newTierCommand(in), newDoctorCommand(in), newTopCommand(in), newDebugCommand(in), newHealthCommand(in), newBenchCommand(in))
 	add("", newContextCommand(in))
 	return all
 }

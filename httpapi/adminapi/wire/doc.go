@@ -7,6 +7,7 @@
 //	GET     StatusPath                                   returns cluster.Status, with a TierSummary
 //	GET     MembersPath                                  returns a list of cluster.Member
 //	GET     OverviewPath                                 returns an Overview
+//	GET     TopPath                                      returns a Top
 //	GET     DoctorPath                                   returns a doctor.Report
 //	DELETE  MembersPath/NODE
 //	POST    JoinPath, TransferPath                       with a Change

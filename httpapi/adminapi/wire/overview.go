@@ -23,8 +23,14 @@ type Overview struct {
 
 	Failing *doctor.FailingSubscriptions `json:"failing_subscriptions"`
 
-	Limits  []vitals.Use      `json:"limits"`       // of the member with the highest use
-	Refused []vitals.Refusals `json:"most_refused"` // of all members, the highest count first
+	Limits  []vitals.Use   `json:"limits"`       // of the member with the highest use
+	Refused []vitals.Tally `json:"most_refused"` // by limits, of all members, the highest count first
+}
+
+// Top has the busiest and the most refused clients, streams and folders of all members.
+type Top struct {
+	vitals.Top
+	Missing []string `json:"missing"` // members that did not respond, or are older than version 0.9.0
 }
 
 // Point is the activity of all members during one step.

@@ -21,6 +21,7 @@ const (
 	StatusPath     = "/v1/cluster/status"
 	MembersPath    = "/v1/cluster/members"
 	OverviewPath   = "/v1/cluster/overview"
+	TopPath        = "/v1/cluster/top"
 	DoctorPath     = "/v1/cluster/doctor"
 	JoinPath       = "/v1/cluster/join"
 	TransferPath   = "/v1/cluster/transfer-leader"

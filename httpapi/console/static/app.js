@@ -13,6 +13,7 @@ import stream from "./pages/stream.js"
 import streams from "./pages/streams.js"
 import subscription from "./pages/subscription.js"
 import subscriptions from "./pages/subscriptions.js"
+import topLists from "./pages/top.js"
 
 // A page is a function that gets {place, signal, poll} and returns its elements. api is the API that the page needs.
 const pages = {
@@ -24,6 +25,7 @@ const pages = {
   subscription: { render: subscription, api: "streams", allowed: maySeeStatus, parent: "subscriptions" },
   cluster: { render: cluster, api: "cluster", allowed: maySeeStatus },
   health: { render: health, api: "cluster", allowed: isAdmin },
+  top: { render: topLists, api: "cluster", allowed: isAdmin },
   backups: { render: backups, api: "cluster", allowed: maySeeStatus },
   settings: { render: settings, api: "cluster", allowed: isAdmin },
   access: { render: access, allowed: () => true },

@@ -13,7 +13,7 @@ assert.equal((await fetch(nodes[0])).status, 404)
 await page.goto(nodes[0])
 await see("Create your first stream")
 await inspect("start")
-assert.doesNotMatch((await texts("nav a")).join(), /Health|Settings/)
+assert.doesNotMatch((await texts("nav a")).join(), /Health|Top|Settings/)
 for (const key of ["Tab", "Enter", "Tab"]) await page.keyboard.press(key) // The first control skips the navigation.
 assert.deepEqual(await texts(":focus"), ["Browse streams"])
 const [curlCommands] = await texts(".snippet pre")
@@ -142,6 +142,7 @@ const foreign = await browser.newPage(), Origin = `http://localhost:${site.addre
 await foreign.goto(Origin)
 for (const [method, path, want] of [["GET", "/v1/streams", 200], ["GET", "/ui/session", 403],
   ["GET", "/v1/cluster/overview", 403], ["GET", "/v1/cluster/%6fverview", 403], ["GET", "/v1/cluster/doctor", 403],
+  ["GET", "/v1/cluster/top", 403],
   ...["wake", "pause", "resume"].map((action) => ["POST", `/v1/stream/__ds/subscriptions/s/${action}`, 403])]) {
   const url = nodes[0] + path, headers = { Origin, Authorization: `Bearer ${adminToken}` }
   assert.equal((await fetch(url, { method, headers })).status, want, path)

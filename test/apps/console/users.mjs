@@ -3,7 +3,7 @@
 import assert from "node:assert/strict"
 import { createHmac } from "node:crypto"
 import { browser } from "../chromium.mjs"
-import { adminToken, checkAccessibility, env, finish, nodes, open, page, seeRow, send } from "./browser.mjs"
+import { adminToken, checkAccessibility, env, finish, inspect, nodes, open, page, seeRow, send } from "./browser.mjs"
 
 const subjects = ["*", "ann/private", "..", "an", "auth0|<b>ä 1",
   ...env.SOAK === "true" ? ["**", "ann%2Fprivate", "../ann", "Ann", "{sub}", "a".repeat(300)] : []]
@@ -92,6 +92,7 @@ for (const [i, sub] of subjects.entries()) {
   if (i === 0) await other.open(`streams/${other.folder}`, "foreign-notes")
   for (const [method, path, want] of [["GET", "/v1/streams?usage=true", 200], ["GET", "/v1/streams?prefix=users/ann/", 200],
     ["GET", "/v1/streams?name=users/ann/private/secret-diary", 404], ["GET", "/v1/cluster/overview", 403],
+    ["GET", "/v1/cluster/top", 403],
     ["DELETE", "/v1/streams?prefix=users/ann/&dry_run=true", 403], ["DELETE", "/v1/streams?prefix=users/&dry_run=true", 403]]) {
     assert.equal(await other.request(method, path), want, `${sub}: ${path}`)
   }
@@ -111,4 +112,10 @@ await open("home", "Most refused in the last 10 minutes")
 await seeRow("client subject <img src=x>\\u{202e}greedy 1 NAME_TOO_LONG")
 await seeRow(/limits.max_live_readers 0 %/)
 await checkAccessibility("home")
+await open("top", "Busiest clients")
+await seeRow(/^subject <img src=x>\\u\{202e\}greedy 2 /)
+await seeRow("client subject <img src=x>\\u{202e}greedy 1 NAME_TOO_LONG")
+await seeRow(/^users\/ann\/private\/ \d+ \d+ %/)
+assert.equal(await page.locator("main img").count(), 0)
+await inspect("top")
 await finish()

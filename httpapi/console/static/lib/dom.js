@@ -44,6 +44,7 @@ const icons = {
   subscriptions: "M9 1.5 3 9h4.5L7 14.5 13 7H8.5z",
   cluster: "M2 2.5h12V7H2zM2 9h12v4.5H2z",
   health: "M1.5 8h3l2-5 3 10 2-5h3",
+  top: "M3 14V2M8 14V7M13 14v-3",
   backups: "M2 3h12v3H2zM3 6v7.5h10V6M6.5 9h3",
   settings: "M2 5h12M2 11h12M6 3v4M10 9v4",
   access: "M3 7h10v7H3zM5 7V5a3 3 0 0 1 6 0v2",

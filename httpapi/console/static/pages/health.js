@@ -6,7 +6,7 @@ import { since } from "./cluster.js"
 
 export default async function health() {
   // A notice has the level ok, so that a script does not fail on it. Its check has not passed, though.
-  const findings = (await getCluster("doctor")).findings.map((f) => f.level === "ok" && f.condition ? { ...f, level: "notice" } : f)
+  const findings = (await getCluster("doctor")).findings.map((f) => f.level === "ok" && f.fix ? { ...f, level: "notice" } : f)
   const notices = findings.filter((f) => f.level === "notice")
   const passed = findings.filter((f) => f.level === "ok")
   const problems = findings.filter((f) => f.level === "warning" || f.level === "critical")

@@ -15,6 +15,7 @@ import { titleLink } from "../lib/labels.js"
 import { listSubscriptions, needsAttention, problemsOf } from "../lib/subscription.js"
 import { since, summary } from "./cluster.js"
 import { createStream, stateBadge } from "./streams.js"
+import { nameOf } from "./top.js"
 
 const RECENT_SHOWN = 6, RECENT_KEPT = 50, SUBSCRIPTIONS_SHOWN = 10
 
@@ -92,11 +93,8 @@ const limits = ({ limits: uses }) => uses?.length > 0 && card("Limits", table("L
   Of: (u) => (u.limit.endsWith("_bytes") ? bytes : number)(u.max), "Fullest node": (u) => u.node }))
 
 const mostRefused = ({ most_refused: refused }) => refused?.length > 0 && card("Most refused in the last 10 minutes",
-  table("Most refused", refused, { Who: (r) => [`${r.party} `, h("code", visible(r.name))], Requests: (r) => number(r.count),
+  table("Most refused", refused, { Who: (r) => [`${r.party} `, nameOf(r)], Requests: (r) => number(r.count),
     Reason: (r) => r.reason, Limit: (r) => r.limit ?? "fixed" }))
-
-// visible escapes the characters that could hide or reorder a part of a name.
-const visible = (name) => name.replace(/[\p{C}\p{DI}]/gu, (c) => `\\u{${c.codePointAt(0).toString(16)}}`)
 
 // The server has no index by time, so recentStreams sorts one large listing, and then follows all changes.
 function recentStreams(signal) {
