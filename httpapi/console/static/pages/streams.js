@@ -50,7 +50,7 @@ export default async function streams({ place, poll, signal }) {
     draw()
     if (focused) [...list.querySelectorAll("button")].find((b) => b.isEqualNode(focused))?.focus()
   }
-  const drawSoon = () => (timer ??= setTimeout(draw, 100))
+  const drawSoon = (delay = 100) => (timer ??= setTimeout(draw, delay))
   const draw = () => {
     timer = clearTimeout(timer)
     if (!view || view.signal.aborted) return
@@ -145,7 +145,7 @@ function bySize({ prefix, label, signal, drawSoon, open }) {
     largest.remove(name)
     drawSoon()
   }
-  largest.walk(signal, drawSoon)
+  largest.walk(signal, () => drawSoon(500)) // Drawing after each page would slow the walk.
   const render = () => {
     const { entries: rows, total, compared, finishedAt, error } = largest
     const folders = new Map(rows.map((row) => [row.name, row]))
