@@ -110,6 +110,14 @@ func (r *readStart) earliest() (string, error) {
 	return r.offset, nil
 }
 
+// isAfterLastWrite reports whether a listing shows that --since selects nothing in a stream, so that it needs no read.
+// A stream without a time can still have messages: those that it has inherited, or compacted ones.
+func (r *readStart) isAfterLastWrite(info client.Info) bool {
+	since, err := r.parseTime("since", r.since)
+	lastWrite, isKnown := stream.ParseTime(info.LastWriteAt)
+	return err == nil && isKnown && stream.TimeOf(lastWrite) < stream.TimeOf(since)
+}
+
 // parseTime parses the value of a flag that takes a time, or a duration before now.
 func (r *readStart) parseTime(flag, value string) (time.Time, error) {
 	if at, ok := stream.ParseTime(value); ok {

@@ -122,6 +122,9 @@ func (r *streamRead) runPattern(ctx context.Context, c *client.Client, _ []strin
 				return nil
 			}
 			count++
+			if r.start.isAfterLastWrite(info) {
+				return nil
+			}
 			lines := make(chan []byte)
 			g.Go(func() error { return r.sendLines(ctx, c, read, info.Name, lines) })
 			return sendUnlessDone(ctx, streams, lines)
