@@ -28,7 +28,7 @@ var servingPackages = []string{"httpapi", "httpapi/folders", "httpapi/subscripti
 var schemaOfType = map[string]map[string]string{
 	"httpapi": {
 		"appendView": "Append", "partFields": "AppendPart", "partResult": "AppendResult", "readPart": "ReadPart",
-		"EraseStatus": "EraseStatus", "EraseMember": "EraseMember", "accessBody": "", "batchResults": "",
+		"EraseStatus": "EraseStatus", "EraseMember": "EraseMember", "accessBody": "", "batchResults": "", "appendPart": "",
 	},
 	"httpapi/live":    {"partEnd": "EndEvent"},
 	"httpapi/request": {"subscriptionError": "SubscriptionError"},
