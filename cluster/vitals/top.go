@@ -224,6 +224,9 @@ func (t *topLists) tick() {
 type counters map[Entry]int64
 
 func (c counters) add(e Entry, weight int64) {
+	if c[e] == 0 {
+		weight = 1 // One sampled request does not show that there were others.
+	}
 	c[e] += weight
 	if len(c) <= countersMax {
 		return

@@ -56,6 +56,17 @@ func TestASampleEstimatesTheRequestsOfEachClient(t *testing.T) {
 	})
 }
 
+func TestASampleDoesNotMakeAQuietClientLookBusy(t *testing.T) {
+	watch(t, func(t *testing.T, w *watcher) {
+		for i := range 10_000 {
+			w.request(fmt.Sprint(i), "")
+		}
+		if rows := w.Tallies(BusyClients); len(rows) == 0 || rows[0].Count != 1 {
+			t.Fatalf("got %v, want one request for each client", rows)
+		}
+	})
+}
+
 func TestAMillionNamesStayInFixedMemory(t *testing.T) {
 	tiers.Require(t, tiers.CI)
 	heap := func() int64 {
