@@ -41,6 +41,8 @@ func TestConsumersOfAllLanguagesShareASubscription(t *testing.T) {
 	for i, node := range cluster.Nodes {
 		if i == 0 { // Its workers read by offset.
 			node.Args = slices.Concat(node.Args, harness.AuthServiceArgs(t, ""))
+		} else { // A node with access control needs a join token, which all others must have too.
+			node.Args = slices.Concat(node.Args, []string{"--join-token-file", harness.JoinTokenIn(t, filepath.Dir(node.LogPath))})
 		}
 		urls = append(urls, serveProxy(t, node.Addr, audit))
 	}

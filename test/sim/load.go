@@ -17,6 +17,8 @@ type Load struct {
 	Cluster *Cluster
 	History *History
 	Seed    uint64
+	// IsPrivate is set if the nodes have access control. They then serve a position in place, without a redirect.
+	IsPrivate bool
 
 	ctx     context.Context // ends with the load
 	clients sync.WaitGroup

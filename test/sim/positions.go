@@ -83,6 +83,7 @@ func (c *client) wantPosition(name, position string, want stream.Offset, exact b
 	}
 	o := c.do(&Op{Kind: Resolve, Stream: name, Position: position}, "GET", "?offset="+position, nil, "")
 	c.checkRejection(o)
+	o.Resolved = o.Status == 307 || o.Status == 200 && c.IsPrivate
 	if o.Status == 200 && !o.Resolved || o.Resolved && (o.From.Pos < want.Pos || exact && o.From != want) {
 		c.History.Errorf("the position %s is not at %v: %v", position, want, o)
 	}
@@ -92,8 +93,6 @@ func (c *client) wantPosition(name, position string, want stream.Offset, exact b
 // recordPosition records the numbers in a response, and the offset of a page or a redirect as From.
 func (o *Op) recordPosition(r Reply) {
 	o.Index, o.NextIndex = r.Header.Get("Stream-Index"), r.Header.Get("Stream-Next-Index")
-	isPrivate := strings.Contains(r.Header.Get("Vary"), "Authorization")
-	o.Resolved = o.Kind == Resolve && (r.Status == 307 || r.Status == 200 && isPrivate)
 	if from, err := stream.ParseOffset(r.Header.Get("Stream-Start-Offset") +
 		strings.TrimPrefix(r.Header.Get("Location"), "?offset=")); err == nil {
 		o.From = from

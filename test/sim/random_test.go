@@ -24,6 +24,7 @@ const faultTime = 45 * time.Second
 func scenario(t *testing.T, seed uint64, duration time.Duration, change func(*Options)) (h *History, faults map[string]int) {
 	t.Helper()
 	inBubble(t, func(t *testing.T, dir string) {
+		hasService := seed%2 == 1 && change == nil // Mutants run without it.
 		opts := Options{
 			Dir: dir, Seed: seed, Delay: 3 * time.Millisecond, Subscriptions: true, ChecksTails: change == nil,
 			Cluster: func(cfg *cluster.Config) {
@@ -32,7 +33,7 @@ func scenario(t *testing.T, seed uint64, duration time.Duration, change func(*Op
 			},
 			HTTP: func(cfg *httpapi.Config) {
 				cfg.ChunkBytes = trialChunk
-				if seed%2 == 1 {
+				if hasService {
 					cfg.Authenticator = authenticatorWithOffsets(t)
 				}
 				cfg.LongPollTimeout, cfg.SSEReconnectInterval, cfg.SSEKeepAlive = 3*time.Second, 10*time.Second, 2*time.Second
@@ -46,7 +47,7 @@ func scenario(t *testing.T, seed uint64, duration time.Duration, change func(*Op
 		}
 		c := New(t, opts)
 		h = NewHistory()
-		l := &Load{Cluster: c, History: h, Seed: seed}
+		l := &Load{Cluster: c, History: h, Seed: seed, IsPrivate: hasService}
 		group := startGroup(c, seed)
 		defer group.Close()
 		l.Run(func() {
