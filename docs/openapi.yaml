@@ -822,6 +822,7 @@ paths:
       description: Needs the scope `subscribe` for its streams, and `append` for the wake stream.
       parameters:
         - {$ref: '#/components/parameters/max_streams'}
+        - {$ref: '#/components/parameters/async'}
       requestBody:
         required: true
         content:
@@ -1125,6 +1126,8 @@ paths:
       tags: [subscriptions]
       summary: Move the cursor of a stream back, or all cursors
       description: Needs the scope `subscribe` for its streams.
+      parameters:
+        - {$ref: '#/components/parameters/async'}
       requestBody:
         required: true
         content:
@@ -1153,6 +1156,8 @@ paths:
       tags: [subscriptions]
       summary: Move the cursor of a stream forward
       description: Needs the scope `subscribe` for its streams.
+      parameters:
+        - {$ref: '#/components/parameters/async'}
       requestBody:
         required: true
         content:
@@ -1270,6 +1275,8 @@ paths:
       tags: [subscriptions]
       summary: Replace the patterns and exclusions
       description: Needs the scope `subscribe` for its streams, and for the new patterns.
+      parameters:
+        - {$ref: '#/components/parameters/async'}
       requestBody:
         required: true
         content:
@@ -2040,6 +2047,11 @@ components:
       description: 'The name of the stream, such as `users/42/chat`. Send its slashes unescaped: `a%2Fb` is another
         stream than `a/b`.'
       schema: {type: string}
+    async:
+      name: async
+      in: query
+      description: With `true`, the response does not wait until all streams are visited. A GET then shows the `progress`.
+      schema: {type: boolean}
     max_streams:
       name: max_streams
       in: query
@@ -2749,6 +2761,13 @@ components:
           description: The time between the starts of two wakes.
         last_error: {type: string}
         pending_streams: {type: integer, format: int64, description: 'Only for a subscription that uses fetch, or if `streams` is incomplete.'}
+        progress:
+          type: object
+          description: A creation, a change of the patterns or a move of many cursors that is not complete yet.
+          required: [task, streams]
+          properties:
+            task: {type: string, enum: [link, rewind, skip]}
+            streams: {type: integer, format: int64, description: The streams that it has visited so far.}
         streams_omitted: {type: boolean, description: There are more streams than `max_streams`.}
         failing_streams: {type: integer, format: int64}
         workers: {type: array, items: {$ref: '#/components/schemas/Worker'}}
@@ -3261,6 +3280,13 @@ components:
         oldest: {type: array, items: {$ref: '#/components/schemas/FailingSubscription'}}
         loss_count: {type: integer, format: int64, description: The subscriptions that have lost unhandled data within a day.}
         losses: {type: array, items: {$ref: '#/components/schemas/SubscriptionLoss'}}
+        deferrals: {type: array, items: {$ref: '#/components/schemas/SubscriptionDeferral'}}
+    SubscriptionDeferral:
+      type: object
+      required: [id, streams]
+      properties:
+        id: {type: string}
+        streams: {type: integer, format: int64, description: The streams that wait with a reason.}
     SubscriptionLoss:
       type: object
       required: [id, bytes, at]

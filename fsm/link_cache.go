@@ -132,6 +132,9 @@ func (s *subscriptionState) putLink(c subs.LinkChange) {
 	cache := s.linksOf(c.Name)
 	before, had := s.Link(c.Number, c.Name)
 	s.txn.countLink(c, had)
+	if (c.Link.Explicit != before.Explicit || c.LacksEntry) && s.byNumber[c.Number].Names.IsStarted {
+		s.txn.batch.SetNamed(c.Number, c.Name, c.Link.Explicit)
+	}
 	key := linkKey{c.Number, c.Name}
 	change := s.changedLinks[key]
 	if change == nil {

@@ -77,6 +77,14 @@ func (m *Machine) EachLinked(number uint64, visit func(stream.Name) bool) error 
 	return m.engine.Linked(number, "", visit)
 }
 
+// EachNamed is EachLinked for the explicit links. A subscription with a pattern needs a complete subs.NameIndex.
+func (m *Machine) EachNamed(s *subs.Subscription, visit func(stream.Name) bool) error {
+	if s.Config.Pattern == "" {
+		return m.EachLinked(s.Number, visit)
+	}
+	return m.engine.EachNamed(s.Number, visit)
+}
+
 // CountLinks counts up to limit links whose names have a prefix. It reads no cursor.
 func (m *Machine) CountLinks(number uint64, prefix string, limit int) (count int, err error) {
 	err = m.eachLinkedIn(number, prefix, func(stream.Name) bool {

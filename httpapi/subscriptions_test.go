@@ -26,6 +26,10 @@ func (n *testNode) EachLinked(number uint64, visit func(stream.Name) bool) error
 	return n.database().EachLinked(number, visit)
 }
 
+func (n *testNode) EachNamed(s *subs.Subscription, visit func(stream.Name) bool) error {
+	return n.database().EachNamed(s, visit)
+}
+
 func (n *testNode) LinksIn(number uint64, prefix string, limit int) ([]subs.LinkInfo, error) {
 	return n.database().LinksIn(number, prefix, limit)
 }

@@ -16,6 +16,7 @@ const (
 	// name: the last error of a stream. The text can contain user data. As a key of its own, it leaves a tombstone, which an erase finds.
 	groupErrors
 	groupReasons // like groupErrors, for the streams that wait with a reason
+	groupNames   // name: no value; see subs.NameIndex
 )
 
 func appendGroupKey(b []byte, number uint64, table byte) []byte {
@@ -35,6 +36,11 @@ func (b *Batch) PutLinkError(number uint64, name stream.Name, text string) {
 // PutWaitReason sets the reason why a stream waits in a subscription; "" removes it.
 func (b *Batch) PutWaitReason(number uint64, name stream.Name, text string) {
 	b.putOrDelete(text != "", append(appendGroupKey(b.key[:0], number, groupReasons), name...), []byte(text))
+}
+
+// SetNamed adds a stream to those that a subscription names, or removes it.
+func (b *Batch) SetNamed(number uint64, name stream.Name, isNamed bool) {
+	b.putOrDelete(isNamed, append(appendGroupKey(b.key[:0], number, groupNames), name...), nil)
 }
 
 // MoveDeadline moves an entry in the time index of a subscription. The time 0 means no entry.
@@ -71,6 +77,11 @@ func (e *Engine) eachText(number uint64, table byte, prefix string, fn func(name
 	return e.eachOfGroup(number, table, []byte(prefix), func(key, v []byte) (bool, error) {
 		return bytes.HasPrefix(key, []byte(prefix)) && fn(stream.Name(key), string(v)), nil
 	})
+}
+
+// EachNamed calls fn with the streams of SetNamed in order, until fn returns false.
+func (e *Engine) EachNamed(number uint64, fn func(name stream.Name) bool) error {
+	return e.eachOfGroup(number, groupNames, nil, func(key, _ []byte) (bool, error) { return fn(stream.Name(key)), nil })
 }
 
 // EachDeadline calls fn with the deadlines of a subscription from a place in the index on, in order, until fn returns false.

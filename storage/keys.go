@@ -41,7 +41,7 @@ import (
 //	v table ...         copies that forks have made; see copies.go
 //	w                   signing keys of webhooks
 //	w number rank       queue of a subscription: name of a pending stream
-//	w number max table  workers, deadlines and errors of a subscription; see groups.go
+//	w number max table  workers, deadlines, errors and named streams of a subscription; see groups.go
 //	x deadline name     expiry index
 //	y table ...         tables of the tier; see tier.go
 //	z name              note of the tail of a stream, which differs between replicas; see tails.go

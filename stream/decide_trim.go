@@ -102,7 +102,15 @@ func (d *decision) firstUnexpired(s *State) uint64 {
 }
 
 // FirstAppendAt returns the start of the first retained append that was written at or after a time, or the end of the stream.
-func FirstAppendAt(v View, s *State, at Time) uint64 { return (&decision{view: v}).firstAfter(s, at-1) }
+// Most streams of a subscription have been idle since then, so it checks the last append first. That holds after a clock repair
+// too, because an append is at least as old as each later one.
+func FirstAppendAt(v View, s *State, at Time) uint64 {
+	d := decision{view: v}
+	if v.FeatureLevel() >= ShortStepsFeatureLevel && s.Earliest < s.End && d.appendContaining(s, s.End-1).At < at {
+		return s.End
+	}
+	return d.firstAfter(s, at-1)
+}
 
 // firstAfter returns the start of the first append that was written after at. It uses a binary
 // search. If the times decrease because of a clock repair, the result can be too low, but not too high.

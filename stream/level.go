@@ -95,6 +95,10 @@ const (
 	TemporaryProducersFeatureLevel = 15
 	// WaitReasonsFeatureLevel keeps the reason for which a handler has asked to wait.
 	WaitReasonsFeatureLevel = 15
+	// NameIndexFeatureLevel added the index of the streams that a subscription names beside its patterns.
+	NameIndexFeatureLevel = 15
+	// ShortStepsFeatureLevel shortened and counts the steps of a subscription, and spares idle streams the search for a time.
+	ShortStepsFeatureLevel = 15
 )
 
 // ErrNewerLevel is wrapped by the error for an envelope above FeatureLevel.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"mainstem/auth"
+	"mainstem/httpapi/admit"
 	"mainstem/httpapi/request"
 	"mainstem/stream"
 	"mainstem/stream/subs"
@@ -131,20 +132,39 @@ func (a *API) needsExisting(c *request.Context, id subs.ID) ([]request.Permissio
 // requireSubscription returns the permissions for an existing subscription. Error messages do not
 // contain its streams.
 func (a *API) requireSubscription(c *request.Context, sub *subs.Subscription) ([]request.Permission, error) {
-	list := requirePatterns(sub.Config.Patterns())
-	links, err := a.links(c, sub.Number, shownStreamsMax)
+	names, err := admit.Do(c.Ctx(), &c.Permit, admit.Scan, func() ([]stream.Name, error) { return a.checkedNames(c, sub) })
 	if err != nil {
 		return nil, err
 	}
-	for _, l := range links {
-		if l.Explicit {
-			list = append(list, request.Permission{Action: auth.Subscribe, Stream: l.Name})
-		}
-	}
+	list := append(requirePatterns(sub.Config.Patterns()), requireSubscribe(names)...)
 	if len(list) == 0 { // a subscription without a pattern from which all streams were removed
 		list = append(list, request.Permission{Action: auth.Admin})
 	}
 	return hideTargets(list), nil
+}
+
+// checkedNames returns the streams that a subscription names. After shownStreamsMax, it adds only one that the client lacks.
+func (a *API) checkedNames(c *request.Context, sub *subs.Subscription) (names []stream.Name, err error) {
+	if sub.Config.Pattern != "" && !sub.Names.IsComplete() { // shortly after an upgrade
+		links, err := a.Subscriptions.Links(sub.Number, shownStreamsMax)
+		for _, l := range links {
+			if l.Explicit {
+				names = append(names, l.Name)
+			}
+		}
+		return names, err
+	}
+	err = a.Subscriptions.EachNamed(sub, func(name stream.Name) bool {
+		if len(names) < shownStreamsMax || !maySubscribe(c, name) {
+			names = append(names, name)
+		}
+		return len(names) <= shownStreamsMax
+	})
+	return names, err
+}
+
+func maySubscribe(c *request.Context, name stream.Name) bool {
+	return c.Principal == nil || c.Principal.Can(auth.Admin, "") || c.Principal.Can(auth.Subscribe, name)
 }
 
 func hideTargets(list []request.Permission) []request.Permission {

@@ -181,7 +181,8 @@ func (a *API) findCursors(acks []leaseAck, into []subs.LeaseAck, isCurrent bool)
 	defer a.Groups.ReuseIterators()()
 	for i := range into {
 		ack, failure := &into[i], ""
-		if to, ok := a.sent.find(ack.Token, *acks[i].NextIndex); ok && ack.Error == "" { // An error needs the check below.
+		hasText := ack.Error != "" && ack.Error != subs.UnexplainedError // It needs the check below. A plain timer has none.
+		if to, ok := a.sent.find(ack.Token, *acks[i].NextIndex); ok && !hasText {
 			ack.To = to
 			continue
 		}

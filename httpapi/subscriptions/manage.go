@@ -189,8 +189,9 @@ type subscriptionBody struct {
 	Description    *string      `json:"description"`
 	patternList
 	wakeOptions
-	LastError      string `json:"last_error,omitempty"`
-	StreamsOmitted bool   `json:"streams_omitted,omitempty"`
+	LastError      string        `json:"last_error,omitempty"`
+	StreamsOmitted bool          `json:"streams_omitted,omitempty"`
+	Progress       *progressBody `json:"progress,omitempty"`
 	groupBody
 	healthBody
 }
@@ -266,13 +267,13 @@ func (a *API) describe(c *request.Context, sub *subs.Subscription, view view) (*
 		Description: nullIfEmpty(sub.Config.Description),
 		LeaseTTL:    sub.Config.LeaseTTL.Milliseconds(),
 		CreatedAt:   time.UnixMilli(int64(sub.CreatedAt)).UTC().Format("2006-01-02T15:04:05.000Z"),
-		patternList: patternListOf(sub), wakeOptions: wakeOptionsOf(sub),
+		patternList: patternListOf(sub), wakeOptions: wakeOptionsOf(sub), Progress: progressOf(sub),
 	}
 	if sub.Failed {
 		b.LastError = sub.FailureReason(a.deliveryErrors(c.Ctx())[sub.Number])
 	}
 	_, err := admit.Do(c.Ctx(), &c.Permit, admit.Scan, func() (_ any, err error) {
-		if b.Streams, b.StreamsOmitted, err = a.describeLinks(sub, view); err != nil {
+		if b.Streams, b.StreamsOmitted, err = a.describeLinks(c, sub, view); err != nil {
 			return nil, err
 		}
 		if b.healthBody, err = a.describeHealth(sub, b.LastError); err != nil {

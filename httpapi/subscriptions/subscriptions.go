@@ -32,6 +32,8 @@ type Database interface {
 	Link(number uint64, name stream.Name) (link subs.LinkInfo, ok bool, err error)
 	// EachLinked visits the streams of a subscription until visit returns false.
 	EachLinked(number uint64, visit func(stream.Name) bool) error
+	// EachNamed is EachLinked for the explicit links. A subscription with a pattern needs a complete subs.NameIndex.
+	EachNamed(s *subs.Subscription, visit func(stream.Name) bool) error
 	// LinksIn returns the first limit linked streams whose names have a prefix.
 	LinksIn(number uint64, prefix string, limit int) ([]subs.LinkInfo, error)
 	// CountLinks counts up to limit linked streams whose names have a prefix.
@@ -76,8 +78,8 @@ const bodyValuesMax = 10 * subs.StreamsMax
 //	ack, callback  claimedStreamsMax streams
 //	all others     a constant size
 //
-// The check of permissions and a response with streams each read twice as many links at most. Only a
-// subscription without a complete subs.Queue needs a pass over all its links.
+// A response with streams reads twice as many links at most. Only a subscription without a complete subs.Queue needs a pass
+// over all its links. The check of permissions reads the names of the explicit links.
 type API struct {
 	Replica        *replica.Replica
 	Subscriptions  Database // nil if subscriptions are disabled
@@ -299,18 +301,6 @@ func jsonTypeOf(t reflect.Type) string {
 // submitInBulk is submit for a command that changes the links of a subscription.
 func (a *API) submitInBulk(c *request.Context, cmd subs.Command) (subs.Outcome, error) {
 	return request.InBulk(c, func(ctx context.Context) (subs.Outcome, error) { return a.submit(ctx, cmd) })
-}
-
-// awaitedStepsMax is the number of steps for which a rewind or a creation from the start waits. They
-// cover shownStreamsMax streams.
-const awaitedStepsMax = 40
-
-// continueSteps proposes up to limit of the steps that follow a command. The leader proposes the others.
-func (a *API) continueSteps(c *request.Context, out subs.Outcome, limit int) (err error) {
-	for step := out; step.More && limit > 0 && err == nil; limit-- {
-		step, err = a.submitInBulk(c, subs.Continue{Number: out.Number})
-	}
-	return err
 }
 
 // submit proposes a command about subscriptions and returns its outcome. The error is a

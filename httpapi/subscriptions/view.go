@@ -1,6 +1,7 @@
 package subscriptions
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -47,13 +48,15 @@ func parseFolder(text string) (string, error) {
 
 // describeLinks returns the streams that a view selects, and whether the limit has left some out. Above the limit, it returns
 // pending streams from the head of the queue. The queue has no order for a folder, so a folder gets its first streams instead.
-func (a *API) describeLinks(sub *subs.Subscription, v view) (bodies []linkBody, isPartial bool, err error) {
+func (a *API) describeLinks(c *request.Context, sub *subs.Subscription, v view) (bodies []linkBody, isPartial bool, err error) {
 	count, err := a.Subscriptions.CountLinks(sub.Number, v.folder, v.streamsMax+1)
 	var links []subs.LinkInfo
 	switch {
 	case err != nil, v.streamsMax == 0:
 	case v.folder != "":
 		links, err = a.Subscriptions.LinksIn(sub.Number, v.folder, v.streamsMax)
+		// Until the index of names is complete, the check of permissions can miss an idle stream.
+		links = slices.DeleteFunc(links, func(l subs.LinkInfo) bool { return l.Explicit && !maySubscribe(c, l.Name) })
 	default:
 		links, err = a.Subscriptions.Links(sub.Number, v.streamsMax)
 	}

@@ -186,9 +186,25 @@ func sampleChangingSubscription() *Subscription {
 	return s
 }
 
+func TestEncodingsOfLevel15AreGolden(t *testing.T) {
+	deferred := Link{Work: Work{Attempts: 1, Hold: Waiting, At: epoch + 5, IsExcused: true, TimerSince: epoch, IsDeferred: true}}
+	if got, err := DecodeLink(AppendLink(nil, deferred)); err != nil || got != deferred {
+		t.Fatalf("got %+v, %v", got, err)
+	}
+	golden(t, "level15.golden", []string{fmt.Sprintf("%q", AppendLink(nil, deferred)),
+		fmt.Sprintf("%q", AppendSubscription(nil, sampleIndexedSubscription()))})
+}
+
+// sampleIndexedSubscription adds the fields of level 15.
+func sampleIndexedSubscription() *Subscription {
+	s := sampleChangingSubscription()
+	s.Names, s.Visited, s.Group.DeferredLinks = NameIndex{true, true, "a/e"}, 64, 1
+	return s
+}
+
 // The sample, and so the golden file, must contain every field.
 func TestEveryFieldIsEncoded(t *testing.T) {
-	v := reflect.ValueOf(*sampleChangingSubscription())
+	v := reflect.ValueOf(*sampleIndexedSubscription())
 	for i := range v.NumField() {
 		if v.Field(i).IsZero() {
 			t.Errorf("the sample does not set %s", v.Type().Field(i).Name)

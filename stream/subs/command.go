@@ -154,10 +154,11 @@ type ExpireLease struct {
 }
 
 // Continue processes a limited number of streams of a subscription that is being created or
-// deleted, whose patterns have changed, or whose queue is Filling or Rewinding.
+// deleted, whose patterns have changed, whose queue is Filling or Rewinding, or whose NameIndex is filling.
 //
-// Bound: one subscription, and streamsPerCommand streams, each with its state and up to
-// ImmediateUpdatesMax+2 links. A rewind to a time adds a binary search in each stream.
+// Bound: one subscription, and decision.stepSize streams, each with its state and up to
+// ImmediateUpdatesMax+2 links. A rewind to a time adds the last record of each stream, and a binary search in those
+// with later appends.
 type Continue struct{ Number uint64 }
 
 // PutKey adds a signing key. If there is an active key, the command changes nothing unless Rotate

@@ -94,11 +94,12 @@ type Change struct {
 
 // LinkChange replaces or removes a link.
 type LinkChange struct {
-	Number  uint64
-	Name    stream.Name
-	Link    Link
-	Removed bool
-	Error   string // replaces the last error unless it is "", which stays while the link is failing or deferred
+	Number     uint64
+	Name       stream.Name
+	Link       Link
+	Removed    bool
+	LacksEntry bool   // the link is explicit, and older than the NameIndex
+	Error      string // replaces the last error unless it is "", which stays while the link is failing or deferred
 }
 
 // FeedChange replaces a feed. A zero Feed removes it.
@@ -220,6 +221,7 @@ func (d *decision) edit(number uint64) *Subscription {
 	next.limitTimes(d.now)
 	d.noteTimeRepair(&next.Group)
 	d.beginQueue(&next)
+	d.beginNameIndex(&next, true)
 	if d.edited == nil {
 		d.edited = map[uint64]*Subscription{}
 	}

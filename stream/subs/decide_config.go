@@ -1,9 +1,24 @@
 package subs
 
-import "cmp"
+import (
+	"cmp"
 
-// streamsPerCommand is the maximum number of streams that one Continue processes.
-const streamsPerCommand = 256
+	"mainstem/stream"
+)
+
+const (
+	// streamsPerCommand is the maximum number of streams that one of the leader's commands processes.
+	streamsPerCommand = 256
+	// StreamsPerStep is that number for a Continue. Its streams are rarely in any cache, and appends wait while it loads them.
+	StreamsPerStep = 64
+)
+
+func (d *decision) stepSize() int {
+	if d.view.FeatureLevel() < stream.ShortStepsFeatureLevel {
+		return streamsPerCommand
+	}
+	return StreamsPerStep
+}
 
 // create implements §6.2. If the subscription has a pattern, Continue commands link the existing
 // streams later. An append to a stream that is not linked yet links it as they would have done before the
@@ -35,6 +50,7 @@ func (d *decision) create(c Create) (Outcome, *Rejection) {
 		RequiresSubscribe: c.RequiresSubscribe,
 	}
 	d.beginQueue(s)
+	d.beginNameIndex(s, false)
 	if !d.view.HasRoom(s.UsedBytes() + LinkBytes(c.Config.Streams...)) {
 		return Outcome{}, &Rejection{Code: StoreFull}
 	}
@@ -148,23 +164,38 @@ func (d *decision) continueSubscription(c Continue) Outcome {
 		return Outcome{}
 	case s.Deleted:
 		return d.removeLinks(s)
-	case s.Linking:
-		return d.linkExisting(d.edit(c.Number))
-	case s.Changing != nil:
-		return d.unlinkFormerMatches(d.edit(c.Number))
-	case s.Queue.IsWalking():
-		return d.walkLinks(d.edit(c.Number))
+	case s.hasSteps():
+		s = d.edit(c.Number)
+		d.step(s)
+	case s.Names.IsFilling:
+		d.fillNameIndex(d.edit(c.Number))
 	}
-	return Outcome{Number: c.Number}
+	return Outcome{Number: c.Number, More: s.hasSteps()}
+}
+
+func (d *decision) step(s *Subscription) {
+	switch {
+	case s.Linking:
+		d.linkExisting(s)
+	case s.Changing != nil:
+		d.unlinkFormerMatches(s)
+	default:
+		d.walkLinks(s)
+	}
+	if !s.hasSteps() {
+		s.Visited = 0
+	} else if d.view.FeatureLevel() >= stream.ShortStepsFeatureLevel {
+		s.Visited += StreamsPerStep
+	}
 }
 
 // removeLinks removes the next links of a deleted subscription, and then its workers.
 func (d *decision) removeLinks(s *Subscription) Outcome {
-	names := d.view.LinkedStreams(s.Number, "", streamsPerCommand)
+	names := d.view.LinkedStreams(s.Number, "", d.stepSize())
 	for _, name := range names {
 		d.change.Links = append(d.change.Links, LinkChange{Number: s.Number, Name: name, Removed: true})
 	}
-	if len(names) == streamsPerCommand || s.Group.Version != 0 && (len(names) > 0 || d.removeWorkers(s)) {
+	if len(names) == d.stepSize() || s.Group.Version != 0 && (len(names) > 0 || d.removeWorkers(s)) {
 		return Outcome{Number: s.Number, More: true}
 	}
 	d.change.Removed = append(d.change.Removed, s.Number)

@@ -71,13 +71,13 @@ func (s *Subscription) isNewMatch(name stream.Name, state *stream.State) bool {
 }
 
 // linkExisting links the subscription to the next existing streams that match its patterns.
-func (d *decision) linkExisting(s *Subscription) Outcome {
+func (d *decision) linkExisting(s *Subscription) {
 	patterns := s.Config.Patterns().Matcher()
 	var names []stream.Name
 	for _, prefix := range patterns.Prefixes() {
 		isPassed := string(s.LinkedUpTo) > prefix && !strings.HasPrefix(string(s.LinkedUpTo), prefix)
-		if !isPassed && len(names) < streamsPerCommand {
-			names = append(names, d.view.StreamsAfter(prefix, s.LinkedUpTo, streamsPerCommand-len(names))...)
+		if !isPassed && len(names) < d.stepSize() {
+			names = append(names, d.view.StreamsAfter(prefix, s.LinkedUpTo, d.stepSize()-len(names))...)
 		}
 	}
 	for _, name := range names {
@@ -86,10 +86,9 @@ func (d *decision) linkExisting(s *Subscription) Outcome {
 			d.linkIfMissing(s, name)
 		}
 	}
-	if len(names) < streamsPerCommand {
+	if len(names) < d.stepSize() {
 		s.Linking, s.LinkedUpTo, s.FromStart = false, "", false
 	}
-	return Outcome{Number: s.Number, More: s.hasSteps()}
 }
 
 func (d *decision) linkIfMissing(s *Subscription, name stream.Name) {
@@ -110,18 +109,17 @@ func (d *decision) linkIfMissing(s *Subscription, name stream.Name) {
 }
 
 // unlinkFormerMatches visits the next links, and removes those that the patterns no longer select.
-func (d *decision) unlinkFormerMatches(s *Subscription) Outcome {
+func (d *decision) unlinkFormerMatches(s *Subscription) {
 	change, patterns := *s.Changing, s.Config.Patterns().Matcher()
-	names := d.view.LinkedStreams(s.Number, change.UnlinkedUpTo, streamsPerCommand)
+	names := d.view.LinkedStreams(s.Number, change.UnlinkedUpTo, d.stepSize())
 	for _, name := range names {
 		change.UnlinkedUpTo = name
 		d.unlinkUnlessMatched(s, name, patterns)
 	}
 	s.Changing = &change
-	if len(names) < streamsPerCommand {
+	if len(names) < d.stepSize() {
 		s.Changing = nil
 	}
-	return Outcome{Number: s.Number, More: s.hasSteps()}
 }
 
 // unlinkUnlessMatched reports whether it has removed the link. Like a delete of the stream, this revokes no lease.

@@ -57,6 +57,9 @@ func (d *decision) rewindAll(c RewindAll) (Outcome, *Rejection) {
 
 // skipped returns a link after a RewindAll with Skips.
 func (d *decision) skipped(s *Subscription, l Link, state *stream.State, to stream.Time) Link {
+	if l.position(state) == state.End && !state.Closed { // Most streams are idle, and need no search.
+		return l
+	}
 	pos := d.view.FirstAppendAt(state, to)
 	skipsClose := pos == state.End && state.Closed && l.WakeOn != OnAppend && l.AckedClose != state.Incarnation
 	if skipsClose {

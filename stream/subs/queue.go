@@ -135,9 +135,9 @@ func (d *decision) advanceHead(s *Subscription) {
 }
 
 // walkLinks visits the next links of a subscription that is Filling or Rewinding.
-func (d *decision) walkLinks(s *Subscription) Outcome {
+func (d *decision) walkLinks(s *Subscription) {
 	q := &s.Queue
-	names := d.view.LinkedStreams(s.Number, max(q.WalkedUpTo, stream.Name(q.Folder)), streamsPerCommand)
+	names := d.view.LinkedStreams(s.Number, max(q.WalkedUpTo, stream.Name(q.Folder)), d.stepSize())
 	if q.Folder != "" && q.WalkedUpTo == "" { // A name can end with a slash.
 		if _, isLinked := d.link(s.Number, stream.Name(q.Folder)); isLinked {
 			names = slices.Insert(names, 0, stream.Name(q.Folder))
@@ -159,8 +159,7 @@ func (d *decision) walkLinks(s *Subscription) Outcome {
 			d.setLink(s, name, l)
 		}
 	}
-	if len(names) < streamsPerCommand {
+	if len(names) < d.stepSize() {
 		q.State, q.WalkedUpTo, q.RewindTo, q.Folder, q.Skips = Ready, "", 0, "", false
 	}
-	return Outcome{Number: s.Number, More: q.IsWalking()}
 }

@@ -54,11 +54,13 @@ type Subscription struct {
 	Queue        Queue       `json:",omitzero"`
 	Rounds       Rounds      `json:",omitzero"`
 	Group        Group       `json:",omitzero"`
+	Names        NameIndex   `json:",omitzero"`
 
 	Linking    bool        `json:",omitempty"` // existing streams are still being linked by pattern
 	LinkedUpTo stream.Name `json:",omitempty"` // the last stream that was checked for this
 	FromStart  bool        `json:",omitempty"` // while Linking: the existing streams are linked at their start
 	Deleted    bool        `json:",omitempty"` // the links are still being removed
+	Visited    uint64      `json:",omitempty"` // streams that the current steps have processed
 
 	Changing       *PatternChange `json:",omitempty"` // never changed, only replaced
 	FormerPatterns []string       `json:",omitempty"` // their hashes, latest first
@@ -119,6 +121,9 @@ const (
 // only the end of the lease is due, because the node that started the delivery reports its result.
 func (s *Subscription) NextTask() (task Task, at stream.Time) {
 	task, at = s.nextWakeTask()
+	if task == NoTask && s.Names.IsFilling {
+		return TaskContinue, 0
+	}
 	if g := &s.Group; g.Held+g.Busy > 0 && (task == NoTask || g.Due < at) {
 		return TaskRunDeadlines, g.Due
 	}

@@ -50,7 +50,7 @@ func TestAppendBeforeContinueLinksAtTheOldTail(t *testing.T) {
 
 func TestContinueProcessesALimitedNumberOfStreams(t *testing.T) {
 	w := newTestView(t)
-	for i := range 3*streamsPerCommand + 5 {
+	for i := range 3*StreamsPerStep + 5 {
 		w.create(stream.Name("e/"+strings.Repeat("x", i%7)+string(rune('a'+i%26))+strings.Repeat("y", i/26)), 1)
 	}
 	streams := len(w.streams)
@@ -59,11 +59,11 @@ func TestContinueProcessesALimitedNumberOfStreams(t *testing.T) {
 	for more := out.More; more; steps++ {
 		before := len(w.links)
 		more = w.must(0, Continue{out.Number}).More
-		if got := len(w.links) - before; got > streamsPerCommand {
+		if got := len(w.links) - before; got > StreamsPerStep {
 			t.Fatalf("one command linked %d streams", got)
 		}
 	}
-	if len(w.links) != streams || steps != streams/streamsPerCommand+1 {
+	if len(w.links) != streams || steps != streams/StreamsPerStep+1 {
 		t.Fatalf("%d commands linked %d of %d streams", steps, len(w.links), streams)
 	}
 	w.must(0, Delete{"s"})
@@ -71,7 +71,7 @@ func TestContinueProcessesALimitedNumberOfStreams(t *testing.T) {
 	for steps = 0; len(w.subs) > 0; steps++ {
 		w.must(0, Continue{out.Number})
 	}
-	if len(w.links) != 0 || steps != streams/streamsPerCommand+1 {
+	if len(w.links) != 0 || steps != streams/StreamsPerStep+1 {
 		t.Fatalf("%d links remain after %d commands", len(w.links), steps)
 	}
 }
