@@ -249,11 +249,12 @@ func (k *consumer) work(ctx context.Context) error {
 // lease, and the type pull-wake, which serves fetch requests too.
 func (k *consumer) subscribe(ctx context.Context, wanted subscription) error {
 	var found subscription
-	conflict := k.client.call(ctx, request{method: http.MethodPut, url: k.url}, wanted, &found)
+	withoutCursors := k.url + "?max_streams=0"
+	conflict := k.client.call(ctx, request{method: http.MethodPut, url: withoutCursors}, wanted, &found)
 	if !errors.Is(conflict, ErrConflict) {
 		return conflict
 	}
-	if err := k.client.call(ctx, request{method: http.MethodGet, url: k.url}, nil, &found); err != nil {
+	if err := k.client.call(ctx, request{method: http.MethodGet, url: withoutCursors}, nil, &found); err != nil {
 		return err
 	}
 	if found.Type == "pull-wake" {

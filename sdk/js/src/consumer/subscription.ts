@@ -24,11 +24,12 @@ export async function subscribe({ connection, name, path }: Consumer, pattern: P
     lease_ttl_ms: Math.round(leaseSeconds * 1000),
     from,
   }
+  const withoutCursors = `${path}?max_streams=0`
   try {
-    await connection.request(path, { method: "PUT", headers: json, body: JSON.stringify(wanted), signal })
+    await connection.request(withoutCursors, { method: "PUT", headers: json, body: JSON.stringify(wanted), signal })
   } catch (error) {
     if (!(error instanceof ConflictError) || error.reason !== "SUBSCRIPTION_ALREADY_EXISTS") throw error
-    const found = await connection.json<Subscription>(path, { signal })
+    const found = await connection.json<Subscription>(withoutCursors, { signal })
     // A worker can also fetch from this type.
     if (found.type === "pull-wake") wanted.type = found.type
     if (describe(found) === describe(wanted)) return

@@ -41,7 +41,7 @@ async def subscribe(
         "from": start,
     }
     name = consumer.name
-    path = subscription_path(connection, name)
+    path = subscription_path(connection, name) + "?max_streams=0"  # A worker needs no cursors.
     try:
         (await connection.request(Request("PUT", path, JSON, json.dumps(wanted).encode()))).json("type")
     except ConflictError as error:
