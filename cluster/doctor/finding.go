@@ -147,7 +147,7 @@ func (x Examination) results(c check, standing []result) []result {
 	// The level OK would also cover the nodes without input or with a condition.
 	hidesOK := len(results) > 0 || slices.ContainsFunc(standing, func(r result) bool { return r.level != OK })
 	if !isWithoutInput && c.run != nil {
-		results = append(results, slices.DeleteFunc(c.run(x), func(r result) bool { return hidesOK && r.level == OK && r.node == "" })...)
+		results = append(results, slices.DeleteFunc(c.run(x), func(r result) bool { return hidesOK && r.level == OK && r.node == "" && !r.isNotice })...)
 	}
 	results = append(results, standing...)
 	if len(results) == 0 && c.ok != "" {

@@ -2,6 +2,8 @@ package doctor
 
 import (
 	"cmp"
+	"fmt"
+	"slices"
 	"time"
 
 	"mainstem/cluster/doctor/triage"
@@ -16,6 +18,16 @@ type FailingSubscriptions struct {
 
 	LossCount int                `json:"loss_count,omitempty"`
 	Losses    []SubscriptionLoss `json:"losses,omitempty"` // a limited number, in the order of their creation
+
+	Deferrals []SubscriptionDeferral `json:"deferrals,omitempty"` // a limited number, in the order of their creation
+}
+
+// SubscriptionDeferral is a subscription with streams that wait because of an error.
+type SubscriptionDeferral struct {
+	ID      string `json:"id"`
+	Streams int    `json:"streams"`
+	// Error is that of one stream. It can quote a message, so the overview omits it, and the command asks the subscription.
+	Error string `json:"-"`
 }
 
 // SubscriptionLoss is a subscription whose unhandled data a TTL or retention has removed within triage.RecentLoss.
@@ -57,7 +69,19 @@ func checkSubscriptions(x Examination) (results []result) {
 	if more := x.Failing.Count - len(x.Failing.Oldest); more > 0 {
 		results = append(results, warning("", "further failing subscriptions: %d; run `mainstem subscription list`", more))
 	}
-	return append(results, checkLosses(x)...)
+	return slices.Concat(results, checkLosses(x), checkDeferrals(x))
+}
+
+func checkDeferrals(x Examination) (results []result) {
+	for _, s := range x.Failing.Deferrals {
+		r := subscriptionResult(s.ID, triage.Deferral(s.Streams))
+		r.level, r.isNotice = OK, true
+		if s.Error != "" {
+			r.message += fmt.Sprintf(" One reason: %q", s.Error)
+		}
+		results = append(results, r)
+	}
+	return results
 }
 
 func checkLosses(x Examination) (results []result) {

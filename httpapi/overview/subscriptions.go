@@ -25,6 +25,9 @@ func (c *Collector) failingSubscriptions(ctx context.Context) *doctor.FailingSub
 	c.cfg.EachSubscription(func(s *subs.Subscription) bool {
 		failing.Total++
 		addRecentLoss(failing, s)
+		if n := s.Group.DeferredLinks; n > 0 && len(failing.Deferrals) < failingListedMax {
+			failing.Deferrals = append(failing.Deferrals, doctor.SubscriptionDeferral{ID: string(s.ID), Streams: n})
+		}
 		if !triage.DeliveryFails(s) && s.Group.FailingLinks == 0 {
 			return true
 		}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -98,7 +99,23 @@ func (d *doctorCommand) examine(ctx context.Context) ([]doctor.Finding, error) {
 	o := d.overview(ctx, x.Members)
 	x.Failing, x.Refused = o.Failing, o.Refused
 	x.Top = d.top(ctx, x.Members)
+	d.addWaitReasons(ctx, x.Failing)
 	return x.Findings(), nil
+}
+
+// addWaitReasons asks each deferred subscription for an error. It does without one if the URL serves no subscriptions, as an
+// admin port does.
+func (d *doctorCommand) addWaitReasons(ctx context.Context, failing *doctor.FailingSubscriptions) {
+	for i := 0; failing != nil && i < len(failing.Deferrals); i++ {
+		var s subscriptionDetails
+		path := subscriptionPath(streamPath, failing.Deferrals[i].ID) + "?max_streams=0"
+		if d.getJSON(ctx, doctor.Member{URL: d.urls[0]}, path, &s) != nil {
+			return
+		}
+		for _, deferred := range s.Deferred {
+			failing.Deferrals[i].Error = cmp.Or(failing.Deferrals[i].Error, deferred.Error)
+		}
+	}
 }
 
 // overview asks the nodes that the user has named. It returns the zero value if none has a recent version.

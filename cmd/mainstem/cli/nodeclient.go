@@ -21,6 +21,7 @@ type nodeClient struct {
 	json      bool // print responses as JSON
 	out       io.Writer
 	extraTime time.Duration // that a request can take after nodeTimeout
+	retries   *retryPolicy  // nil sends each request once
 }
 
 func newNodeClient(in Invocation) *nodeClient {
@@ -49,8 +50,12 @@ func (n *nodeClient) selectNode(ctx context.Context) (string, error) {
 }
 
 // request sends a request and returns the body of the response. A body that is not nil is sent as
-// JSON.
+// JSON. With a retryPolicy, the request must be safe to repeat.
 func (n *nodeClient) request(ctx context.Context, method, path string, body any) ([]byte, error) {
+	return n.requestWith(ctx, true, method, path, body)
+}
+
+func (n *nodeClient) requestWith(ctx context.Context, isIdempotent bool, method, path string, body any) ([]byte, error) {
 	var content []byte
 	if body != nil {
 		var err error
@@ -58,11 +63,17 @@ func (n *nodeClient) request(ctx context.Context, method, path string, body any)
 			return nil, fmt.Errorf("encode the request: %w", err)
 		}
 	}
-	node, err := n.selectNode(ctx)
-	if err != nil {
-		return nil, err
+	send := func() ([]byte, error) {
+		node, err := n.selectNode(ctx)
+		if err != nil {
+			return nil, noNodeError{err}
+		}
+		return n.fetch(ctx, nodeTimeout+n.extraTime, method, node, path, content)
 	}
-	return n.fetch(ctx, nodeTimeout+n.extraTime, method, node, path, content)
+	if n.retries == nil {
+		return send()
+	}
+	return n.retries.send(ctx, isIdempotent, send)
 }
 
 // show requests path and prints the response. With --json, it prints the body. Otherwise, it

@@ -17,9 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mainstem/client"
-	"mainstem/internal/backoff"
 	"mainstem/internal/shell"
-	"mainstem/internal/tasks"
 	"mainstem/stream"
 )
 
@@ -41,8 +39,6 @@ const hiddenSubscriptions = ""
 
 // guardPatience is how long the guard waits for a busy server, or for a cursor.
 const guardPatience = time.Minute
-
-var guardBackoff = backoff.Policy{Min: 10 * time.Millisecond, Max: time.Second}
 
 func (p *replayPolicy) addFlag(cmd *cobra.Command) {
 	cmd.Flags().StringVar((*string)(p), "on-replay", string(replayFail), "`ACTION` if a subscription would deliver a copy: "+
@@ -285,7 +281,7 @@ func (g *replayGuard) skip(ctx context.Context, id, name, tail string, isUpdatin
 		if refusalStatus(err) != http.StatusConflict || !isUpdating || time.Since(start) > guardPatience {
 			return isUpdating, err
 		}
-		time.Sleep(guardBackoff.After(attempt))
+		time.Sleep(retryBackoff.After(attempt))
 		found, askErr := g.ask(ctx, name)
 		if askErr != nil {
 			return false, err
@@ -354,24 +350,16 @@ func (g *replayGuard) ask(ctx context.Context, text string) (all coverage, err e
 // request is nodeClient.request for concurrent use. Like the requests that copy, it outlasts a rate limit, an election and
 // the restart of a node. All requests of the guard are safe to repeat.
 func (g *replayGuard) request(ctx context.Context, method, path string, body []byte) ([]byte, error) {
-	for attempt, start := 1, time.Now(); ; attempt++ {
+	return retry(ctx, guardPatience, func() ([]byte, error) {
 		g.mu.Lock()
 		node, err := g.nodes.selectNode(ctx)
 		g.mu.Unlock()
-		var response []byte
-		if err == nil {
-			response, err = g.api.fetch(ctx, nodeTimeout, method, node, path, body)
+		if err != nil {
+			return nil, err
 		}
-		if err == nil || !slices.Contains(temporaryStatuses, refusalStatus(err)) || time.Since(start) > guardPatience ||
-			tasks.Sleep(ctx, guardBackoff.After(attempt)) != nil {
-			return response, err
-		}
-	}
+		return g.api.fetch(ctx, nodeTimeout, method, node, path, body)
+	}, func(error) bool { return true })
 }
-
-// temporaryStatuses includes 0, which stands for an error without a response.
-var temporaryStatuses = []int{0, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable,
-	http.StatusGatewayTimeout}
 
 // refusalStatus returns the status of a *statusError, and 0 for other errors.
 func refusalStatus(err error) int {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -25,10 +26,13 @@ type subscriptionCommands struct {
 
 func newSubscriptionCommand(in Invocation) *cobra.Command {
 	s := &subscriptionCommands{nodeClient: newNodeClient(in), notes: in.Stderr}
+	s.retries = &retryPolicy{warn: warnOfRetries((&notes{progress: in.Stderr}).note)}
 	cmd := &cobra.Command{
 		Use:   "subscription",
 		Short: "Create, inspect and delete subscriptions",
-		Long: "Create, inspect, pause and delete subscriptions, and move their cursors.\n\n" +
+		Long: "Create, inspect, pause and delete subscriptions, and move their cursors. If the cluster becomes unavailable, " +
+			"the commands retry for up to 30 s where that is safe. Those that change many cursors wait until all are done, and " +
+			"show their progress. Interrupting the wait does not stop the change.\n\n" +
 			adminTokenHelp,
 	}
 	s.addFlags(cmd)
@@ -50,16 +54,16 @@ func newSubscriptionCommand(in Invocation) *cobra.Command {
 			Use: "rotate-key", Short: "Replace the key that signs webhooks", Args: noArgs,
 			Long: "Rotate the webhook signing key. The old public key stays published for 24 hours, so that receivers can " +
 				"still verify earlier webhooks.",
-			RunE: func(cmd *cobra.Command, _ []string) error {
-				return s.change(cmd.Context(), http.MethodPost, wire.RotateKeyPath, nil, "key replaced")
-			},
+			RunE: func(cmd *cobra.Command, _ []string) error { return s.rotateKey(cmd.Context()) },
 		},
 	)
 	return cmd
 }
 
-func (s *subscriptionCommands) path(id string) string {
-	return s.basePath + "/__ds/subscriptions/" + url.PathEscape(id)
+func (s *subscriptionCommands) path(id string) string { return subscriptionPath(s.basePath, id) }
+
+func subscriptionPath(basePath, id string) string {
+	return basePath + "/__ds/subscriptions/" + url.PathEscape(id)
 }
 
 func (s *subscriptionCommands) deleteCommand() *cobra.Command {
@@ -82,7 +86,7 @@ func (s *subscriptionCommands) deleteCommand() *cobra.Command {
 // protocol defines the deletion of a missing subscription as a success.
 func (s *subscriptionCommands) delete(cmd *cobra.Command, id string, force bool, confirm confirmation) error {
 	ctx := cmd.Context()
-	body, err := s.request(ctx, http.MethodGet, s.path(id)+"?view=lag", nil)
+	body, err := s.request(ctx, http.MethodGet, s.path(id)+"?view=lag&max_streams=0", nil)
 	if err != nil {
 		return explainMissingSubscription(err)
 	}
@@ -109,6 +113,15 @@ func (s *subscriptionCommands) delete(cmd *cobra.Command, id string, force bool,
 		return err
 	}
 	return s.printDone("deleted " + id)
+}
+
+// rotateKey is not repeated after an unknown outcome, which could rotate the key twice.
+func (s *subscriptionCommands) rotateKey(ctx context.Context) error {
+	response, err := s.requestWith(ctx, false, http.MethodPost, wire.RotateKeyPath, nil)
+	if err != nil {
+		return err
+	}
+	return printLine(s.out, s.json, json.RawMessage(response), "key replaced")
 }
 
 // explainMissingSubscription replaces the server's remedy, which is meant for HTTP clients.

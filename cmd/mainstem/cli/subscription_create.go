@@ -42,7 +42,13 @@ func (s *subscriptionCommands) createCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return s.change(cmd.Context(), http.MethodPut, s.path(args[0]), body, "created "+args[0])
+			if err := s.changeInSteps(cmd.Context(), true, http.MethodPut, args[0], "", body); err != nil {
+				return err
+			}
+			if s.json {
+				return s.show(cmd.Context(), s.path(args[0]), nil, nil)
+			}
+			return s.printDone("created " + args[0])
 		},
 	}
 	f := cmd.Flags()

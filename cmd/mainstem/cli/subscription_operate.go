@@ -45,7 +45,10 @@ func (s *subscriptionCommands) rewindCommand() *cobra.Command {
 			if err := confirm.askOnTerminal(cmd, fmt.Sprintf("%s would repeat messages that it has handled in %s", args[0], streams)); err != nil {
 				return err
 			}
-			return s.operate(cmd.Context(), args[0], "rewind", body, done)
+			if len(args) == 2 {
+				return s.operate(cmd.Context(), args[0], "rewind", body, done)
+			}
+			return s.operateInSteps(cmd.Context(), args[0], "rewind", body, done)
 		},
 	}
 	cmd.Flags().StringVar(&offset, "offset", "-1",
@@ -84,7 +87,7 @@ func (s *subscriptionCommands) skipCommand() *cobra.Command {
 					return err
 				}
 				body := map[string]string{"prefix": prefix, "offset": offset}
-				return s.operate(cmd.Context(), args[0], "skip", body, fmt.Sprintf("moved the cursors in %s forward", prefix))
+				return s.operateInSteps(cmd.Context(), args[0], "skip", body, fmt.Sprintf("moved the cursors in %s forward", prefix))
 			}
 			effect := fmt.Sprintf(drops, args[0], args[1], offset)
 			if offset == "" {
@@ -108,7 +111,8 @@ func (s *subscriptionCommands) skipInStream(ctx context.Context, id, name, offse
 		Offset  string  `json:"acked_offset"`
 		Skipped *uint64 `json:"skipped,omitempty"`
 	}
-	response, err := s.request(ctx, http.MethodPost, s.path(id)+"/skip", map[string]string{"stream": name, "offset": offset})
+	isIdempotent := offset != "" && offset != "now"
+	response, err := s.requestWith(ctx, isIdempotent, http.MethodPost, s.path(id)+"/skip", map[string]string{"stream": name, "offset": offset})
 	if err != nil {
 		return explainMissingSubscription(err)
 	}

@@ -41,7 +41,7 @@ func (s *subscriptionCommands) setPatternsCommand() *cobra.Command {
 			body := map[string]any{"patterns": p.patterns, "exclude": p.exclude, "from": from}
 			send := func() error {
 				body["drop_cursors"] = confirm.yes
-				return s.operate(cmd.Context(), args[0], "patterns", body, "changed the patterns of "+args[0])
+				return s.operateInSteps(cmd.Context(), args[0], "patterns", body, "changed the patterns of "+args[0])
 			}
 			err := send()
 			loss := unconfirmedLoss(err)

@@ -37,13 +37,17 @@ type lagRow struct {
 	index, lag             *uint64
 }
 
-// newSubscriptionReport orders the streams: the stuck ones first, and then the others by their lag.
+// newSubscriptionReport orders the streams: the stuck and the deferred ones first, and then the others by their lag.
 func newSubscriptionReport(d subscriptionDetails, out io.Writer) subscriptionReport {
 	r := subscriptionReport{subscriptionDetails: d}
 	isStuck := map[string]bool{}
 	for _, s := range d.Stuck {
 		isStuck[s.Stream] = true
 		r.rows = append(r.rows, lagRow{nameFor(out, s.Stream), s.history() + s.state(), s.Error, s.Index, s.Lag})
+	}
+	for _, s := range d.Deferred {
+		isStuck[s.Stream] = true
+		r.rows = append(r.rows, lagRow{nameFor(out, s.Stream), "deferred, " + s.state(), s.Error, s.Index, s.Lag})
 	}
 	byLag := func(a, b linkedStream) int { return cmp.Compare(b.urgency(), a.urgency()) }
 	for _, s := range slices.SortedStableFunc(slices.Values(d.Streams), byLag) {
@@ -128,6 +132,12 @@ func (r subscriptionReport) distinctErrors(limit int) (lines []string) {
 func (r subscriptionReport) printFacts(w io.Writer) {
 	fmt.Fprintf(w, "status\t%s\nbacklog\t%s\npattern\t%s\nlease\t%s\n",
 		r.state(), r.backlog(), r.patternText(), time.Duration(r.LeaseTTL)*time.Millisecond)
+	if r.folder != "" {
+		fmt.Fprintf(w, "folder\t%s (%d of %s pending)\n", cellText(r.folder), r.pendingStreams, withUnit(uint64(len(r.Streams)), "stream"))
+	}
+	if r.Progress != nil {
+		fmt.Fprintf(w, "change\t%s\n", r.Progress)
+	}
 	if r.Description != nil && *r.Description != "" {
 		fmt.Fprintf(w, "description\t%s\n", cellText(*r.Description))
 	}
@@ -153,8 +163,13 @@ func (r subscriptionReport) printLagRows(w io.Writer, rows []lagRow, limit int) 
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", row.name, numberOrDash(row.index), numberOrDash(row.lag), row.state)
 	}
 	printOmitted(w, len(rows)-limit, "stream")
-	if r.pendingStreams > measuredLagsMax {
+	switch {
+	case r.StreamsOmitted && r.folder != "":
+		fmt.Fprintln(w, "Only the first 10,000 streams of the folder were read; use a subfolder.")
+	case r.pendingStreams > measuredLagsMax, r.StreamsOmitted && r.pendingStreams == measuredLagsMax:
 		fmt.Fprintln(w, "Only the first 1,000 pending streams were measured; others may lag more.")
+	case r.StreamsOmitted:
+		fmt.Fprintln(w, "Idle streams and timers are omitted; use --prefix to list those of a folder.")
 	}
 }
 

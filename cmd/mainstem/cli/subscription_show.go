@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"net/url"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,6 +27,11 @@ type subscriptionDetails struct {
 	Streams     []linkedStream
 	Workers     []subscriptionWorker
 	Stuck       []stuckStream
+	Deferred    []stuckStream
+	Progress    *subscriptionProgress
+
+	StreamsOmitted bool   `json:"streams_omitted"`
+	folder         string // to which the lists of streams are limited
 }
 
 type linkedStream struct {
@@ -55,22 +61,33 @@ type stuckStream struct {
 
 func (s *subscriptionCommands) showCommand() *cobra.Command {
 	var all bool
+	var folder string
 	cmd := &cobra.Command{
 		Use: "show ID", Short: "Show a subscription's problems, lag and workers", Args: argCount(1, 1),
 		Long: "Show a subscription on one screen: its problems, the streams that are stuck or furthest behind, and its " +
 			"workers. POSITION is the index of the next message to handle, and LAG is the number of unhandled " +
 			"messages. A stream is stuck if its next message has failed, or its worker has reported no progress for " +
-			"five seconds. A worker is absent if it has ignored available work for a lease period. In scripts, use --json.",
+			"five seconds. A worker is absent if it has ignored available work for a lease period. A stream is deferred " +
+			"if its handler has asked to wait because of an error. In scripts, use --json.\n\n" +
+			"Of a subscription with more than 1,000 streams, it lists only those that are behind. --all raises this limit to " +
+			"10,000. --prefix lists the streams of one folder; the status, the backlog and the workers still cover the whole subscription.",
+		Example: "  mainstem subscription show mailer\n  mainstem subscription show hooks --prefix tenants/7/",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			path := s.path(args[0])
+			query := url.Values{}
 			if all || !s.json {
-				path += "?view=lag"
+				query.Set("view", "lag")
 			}
-			var d subscriptionDetails
+			if cmd.Flags().Changed("prefix") {
+				query.Set("prefix", folder)
+			} else if !all && !s.json {
+				query.Set("max_streams", fmt.Sprint(measuredLagsMax))
+			}
+			d, path := subscriptionDetails{folder: folder}, s.path(args[0])+"?"+query.Encode()
 			return explainMissingSubscription(s.show(cmd.Context(), path, &d, func() error { return s.printSubscription(d, all) }))
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "list every stream and worker, and whole errors; with --json, add each stream's index and lag")
+	cmd.Flags().StringVar(&folder, "prefix", "", "list only the streams in this `FOLDER`, which ends with a slash")
 	return cmd
 }
 
