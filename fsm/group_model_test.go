@@ -303,6 +303,7 @@ func (m *groupModel) lead() {
 		m.submit(map[subs.Task]subs.Command{
 			subs.TaskWake: subs.StartWake{Number: m.number, WakeID: "w"}, subs.TaskRunDeadlines: subs.RunDeadlines{Number: m.number},
 			subs.TaskExpireLease: subs.ExpireLease{Number: m.number, Generation: s.Generation},
+			subs.TaskContinue:    subs.Continue{Number: m.number},
 		}[task])
 	}
 }

@@ -131,7 +131,7 @@ func TestSubscriptionsHaveTheFormatOfTheProtocol(t *testing.T) {
 		`{"path":"m/b","link_type":"explicit","acked_offset":"0000000000000000_0000000000000000"}],` +
 		`"webhook":{"url":"https://h.example/x","signing":{"alg":"ed25519","kid":"ds_1",` +
 		`"jwks_url":"https://a.example/v1/stream/__ds/jwks.json"}},` +
-		`"wake_stream":null,"lease_ttl_ms":1000,"created_at":"2030-03-17T17:46:40.000Z","status":"active","description":"d"}`
+		`"wake_stream":null,"lease_ttl_ms":1000,"created_at":"2030-03-17T17:46:40.000Z","status":"active","description":"d","state":"active"}`
 	if got := a.text(); got != want {
 		t.Fatalf("got  %s\nwant %s", got, want)
 	}
