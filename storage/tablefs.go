@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,8 @@ const (
 	// compactionStride is the number of bytes after which a compaction checks the free disk space
 	// again.
 	compactionStride = 1 << 20
+	// tableBufferBytes saves the system call that Pebble would make for each block.
+	tableBufferBytes = 64 << 10
 )
 
 // The categories that pebble uses when it creates files.
@@ -141,6 +144,7 @@ func (fs tableFS) Create(name string, c vfs.DiskWriteCategory) (_ vfs.File, err 
 	if f.File, err = fs.FS.Create(name, c); err != nil {
 		return nil, f.delay.check(err)
 	}
+	f.buffer = bufio.NewWriterSize(f.File, tableBufferBytes)
 	return f, nil
 }
 
@@ -160,9 +164,10 @@ func (fs tableFS) createDurably(name string, c vfs.DiskWriteCategory) (vfs.File,
 // Unwrap implements vfs.FS.
 func (fs tableFS) Unwrap() vfs.FS { return fs.FS }
 
-// tableFile is a new table. One goroutine writes it.
+// tableFile is a new table. One goroutine writes it. Pebble syncs every table that it keeps, which also flushes the buffer.
 type tableFile struct {
 	vfs.File
+	buffer      *bufio.Writer
 	delay       *retryDelay
 	mayContinue func() bool // nil for a flush
 	unchecked   int         // bytes since the last call of mayContinue
@@ -176,7 +181,7 @@ func (f *tableFile) Write(p []byte) (int, error) {
 			return 0, f.delay.fail(errors.New("the remaining space is reserved for appends"))
 		}
 	}
-	n, err := f.File.Write(p)
+	n, err := f.buffer.Write(p)
 	return n, f.delay.check(err)
 }
 
@@ -184,10 +189,21 @@ func (f *tableFile) Preallocate(at, length int64) error {
 	return f.delay.check(f.File.Preallocate(at, length))
 }
 
-func (f *tableFile) Sync() error     { return f.delay.check(f.File.Sync()) }
-func (f *tableFile) SyncData() error { return f.delay.check(f.File.SyncData()) }
+func (f *tableFile) Sync() error     { return f.afterFlush(f.File.Sync) }
+func (f *tableFile) SyncData() error { return f.afterFlush(f.File.SyncData) }
 
 func (f *tableFile) SyncTo(length int64) (full bool, err error) {
-	full, err = f.File.SyncTo(length)
-	return full, f.delay.check(err)
+	err = f.afterFlush(func() (err error) {
+		full, err = f.File.SyncTo(length)
+		return err
+	})
+	return full, err
+}
+
+func (f *tableFile) afterFlush(sync func() error) error {
+	err := f.buffer.Flush()
+	if err == nil {
+		err = sync()
+	}
+	return f.delay.check(err)
 }
