@@ -19,7 +19,7 @@
 //
 // To rewrite only some sections: make bench SECTIONS="Consumers|Three".
 // Two long loads run only on request: make bench SECTIONS="A_million|Growth".
-// To print only some rows: make bench ROWS="per_order|1_writer" ROUNDS=7. A pattern has _ in place of a space.
+// To print only some rows: make bench ROWS="(per_order|1_writer)" ROUNDS=7. A pattern has _ in place of a space.
 // To compare with another version: make bench BASELINE=COMMIT SECTIONS=Pipeline.
 // To check that the loads still run: make bench FLAGS="-short -out /tmp/benchmarks.md".
 // To profile a steady load: make bench ROWS=everything FLAGS="-leader-profile /tmp/leader.prof".
