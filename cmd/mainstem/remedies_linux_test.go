@@ -42,7 +42,7 @@ func newMailer(t *testing.T, environ ...string) mailer {
 	}
 	var acks []string
 	for _, s := range got.Streams {
-		result := map[string]string{"orders/1": `"error":"no address"`, "orders/2": `"error":"later","retry_after_ms":3600000`}[s.Stream]
+		result := map[string]string{"orders/1": `"error":"no address"`, "orders/2": `"error":"","retry_after_ms":3600000`}[s.Stream]
 		acks = append(acks, fmt.Sprintf(`{"stream":%q,"lease":%d,"next_index":%d,%s}`, s.Stream, s.Lease, s.Index, result))
 	}
 	m.send("POST", "/fetch", `{"worker":"pod/1","stop":true,"acks":[`+strings.Join(acks, ",")+"]}")

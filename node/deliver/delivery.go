@@ -53,7 +53,8 @@ func (t *leaderTasks) perform(ctx context.Context, s *subs.Subscription, task su
 
 // isUnchanged reports whether the same task is still due. This happens if the clock of this node is
 // ahead of the time in the log. TaskContinue is repeated without a pause, because linking many
-// streams needs many steps.
+// streams needs many steps. So is TaskRunDeadlines after it has released links, because thousands of
+// timers can have the same time.
 func (t *leaderTasks) isUnchanged(s *subs.Subscription, task subs.Task) bool {
 	current, ok := t.store.SubscriptionByNumber(s.Number)
 	if !ok || task == subs.TaskContinue {
@@ -61,7 +62,7 @@ func (t *leaderTasks) isUnchanged(s *subs.Subscription, task subs.Task) bool {
 	}
 	_, previousAt := s.NextTask()
 	next, at := current.NextTask()
-	return next == task && at == previousAt && current.Generation == s.Generation
+	return next == task && at == previousAt && current.Generation == s.Generation && current.Group.Held >= s.Group.Held
 }
 
 // deliver records an attempt in the Raft log, sends the request, and records the result. It sends

@@ -719,3 +719,17 @@ func TestDeletedSubscriptionsGetNoDelivery(t *testing.T) {
 		}
 	})
 }
+
+func TestTimersWithTheSameTimeFireWithoutAPause(t *testing.T) {
+	b := newFakeLog()
+	tasks := &leaderTasks{Deliverer: &Deliverer{store: b}}
+	holding := func(timers int) *subs.Subscription {
+		return &subs.Subscription{Number: 1, Group: subs.Group{Due: 5, Held: timers}}
+	}
+	for left, want := range map[int]bool{1000: true, 900: false} {
+		b.subs[1] = holding(left)
+		if got := tasks.isUnchanged(holding(1000), subs.TaskRunDeadlines); got != want {
+			t.Errorf("with %d of 1000 timers left: got %t, want %t", left, got, want)
+		}
+	}
+}

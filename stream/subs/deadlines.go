@@ -66,7 +66,7 @@ func (d *decision) runDeadlines(s *Subscription) {
 	var deadlines []Deadline
 	switch {
 	case !d.hasTimers():
-		deadlines = d.view.Deadlines(s.Number, Deadline{At: horizon}, streamsPerCommand)
+		deadlines = d.view.Deadlines(s.Number, Deadline{At: horizon}, d.stepSize())
 	case g.RetimeFrom.At != 0:
 		d.retime(s)
 		return
@@ -74,11 +74,11 @@ func (d *decision) runDeadlines(s *Subscription) {
 		horizon = math.MaxInt64
 	}
 	if len(deadlines) == 0 {
-		deadlines, g.Due = d.view.Deadlines(s.Number, Deadline{At: g.Due}, streamsPerCommand), 0
+		deadlines, g.Due = d.view.Deadlines(s.Number, Deadline{At: g.Due}, d.stepSize()), 0
 	}
 	work := 0
 	for i, t := range deadlines {
-		if d.now < t.At && t.At < horizon || work >= StreamsMax || i == streamsPerCommand-1 {
+		if d.now < t.At && t.At < horizon || work >= StreamsMax || i == d.stepSize()-1 {
 			g.schedule(t.At)
 			return
 		}

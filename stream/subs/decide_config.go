@@ -9,7 +9,8 @@ import (
 const (
 	// streamsPerCommand is the maximum number of streams that one of the leader's commands processes.
 	streamsPerCommand = 256
-	// StreamsPerStep is that number for a Continue. Its streams are rarely in any cache, and appends wait while it loads them.
+	// StreamsPerStep is that number for a Continue and for due deadlines. Their streams are rarely in any cache, and appends wait
+	// while the command loads them.
 	StreamsPerStep = 64
 )
 
