@@ -62,6 +62,11 @@ func (p *Principal) CanAll(a Action, streams stream.Pattern) bool {
 	return p.can(a, func(pattern stream.Pattern) bool { return pattern.Covers(streams) })
 }
 
+// CanEverywhere reports whether Can is true for every name, including those that only backends may use.
+func (p *Principal) CanEverywhere(a Action) bool {
+	return p.CanAll(a, allStreams) && IsBackend(p) && !p.mayBeOfPage
+}
+
 // CanSome reports whether the principal may perform an action on at least one stream name.
 func (p *Principal) CanSome(a Action) bool {
 	return p.can(a, func(stream.Pattern) bool { return true })

@@ -101,6 +101,38 @@ func TestNamedStreamsNeedTheirPermissionBeforeAndAfterAnUpgrade(t *testing.T) {
 	}), nil)
 }
 
+func TestAKeyForAllStreamsNeedsNoCheckOfEachNamedStream(t *testing.T) {
+	g, reads := newIdleGroup(t, stream.FeatureLevel, 0)
+	do(g.s, "DELETE", groupPath, "").want(g, 204)
+	g.n.apply(true, create("wakes", jsonType, "[0]"))
+	do(g.s, "PUT", groupPath, `{"type":"pull-wake","wake_stream":"wakes","streams":["orders/0"]}`).want(g, 201)
+	for i := range 100 {
+		g.post("streams", fmt.Sprintf(`{"streams":["orders/%d"]}`, i)).want(g, 204)
+	}
+	g.post("streams", `{"streams":["secret"]}`).want(g, 204)
+	g.withKey("subscribe", "orders/**").post("pause", "").want(g, 403)
+	reads.Store(0)
+	g.withKey("subscribe", "**").post("pause", "").want(g, 204)
+	if got := reads.Load(); got > 10 {
+		t.Errorf("got %d reads", got)
+	}
+}
+
+func TestDeadlinesRunWhileTheNameIndexIsFilled(t *testing.T) {
+	g, _ := newIdleGroup(t, stream.NameIndexFeatureLevel-1, 3*subs.StreamsPerStep)
+	g.write("orders/1", "1")
+	g.post("fetch", `{"worker":"w","wait_ms":0}`).want(g, 200)
+	g.n.log.level = stream.NameIndexFeatureLevel
+	g.post("resume", "").want(g, 204)
+	g.equal(g.subscription().Group.Held, 1)
+	g.n.now = func() time.Time { return time.Now().Add(time.Hour) }
+	g.n.apply(true, subs.Wrap(subs.Continue{Number: g.subscription().Number}))
+	g.equal(g.subscription().Group.Held, 0)
+	g.equal(g.subscription().Names.IsFilling, true)
+	g.runSteps()
+	g.equal(g.subscription().Names.IsComplete(), true)
+}
+
 func TestAnAsyncRequestLeavesItsStepsToTheLeader(t *testing.T) {
 	g, _ := newIdleGroup(t, stream.FeatureLevel, 2*subs.StreamsPerStep)
 	for _, r := range [][3]string{

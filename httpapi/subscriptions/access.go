@@ -154,11 +154,12 @@ func (a *API) checkedNames(c *request.Context, sub *subs.Subscription) (names []
 		}
 		return names, err
 	}
+	isOneEnough := c.Principal == nil || c.Principal.CanEverywhere(auth.Subscribe)
 	err = a.Subscriptions.EachNamed(sub, func(name stream.Name) bool {
 		if len(names) < shownStreamsMax || !maySubscribe(c, name) {
 			names = append(names, name)
 		}
-		return len(names) <= shownStreamsMax
+		return len(names) <= shownStreamsMax && !isOneEnough
 	})
 	return names, err
 }

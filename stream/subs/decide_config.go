@@ -168,6 +168,8 @@ func (d *decision) continueSubscription(c Continue) Outcome {
 	case s.hasSteps():
 		s = d.edit(c.Number)
 		d.step(s)
+	case s.Names.IsFilling && s.Group.Held+s.Group.Busy > 0 && s.Group.Due != 0 && s.Group.Due <= d.now:
+		d.runDeadlines(d.edit(c.Number)) // The leader proposes no RunDeadlines while the index is being filled.
 	case s.Names.IsFilling:
 		d.fillNameIndex(d.edit(c.Number))
 	}
