@@ -59,9 +59,9 @@ var machineMutants = []mutant{
 	{
 		name:   "missed notification",
 		breaks: "a live reader does not notice new data",
-		edits: []edit{{"fsm/stream_cache.go", "\ts.mu.RUnlock()\n\tif !found {\n\t\tv.state, err = c.load(s, name, publications)",
+		edits: []edit{{"fsm/stream_cache.go", "\ts.mu.RUnlock()\n\tif v.state == nil {\n\t\tv.state, err =",
 			"\ts.mu.RUnlock()\n\ts.mu.RLock()\n\tif w := s.watched[name]; w != nil {\n\t\tv.changed = " +
-				"w.changed\n\t}\n\ts.mu.RUnlock()\n\tif !found {\n\t\tv.state, err = c.load(s, name, publications)"}},
+				"w.changed\n\t}\n\ts.mu.RUnlock()\n\tif v.state == nil {\n\t\tv.state, err ="}},
 		caught: []catcher{inUnit("fsm", "TestAChangeDuringALookupIsNotMissed")},
 	},
 	{
@@ -79,10 +79,22 @@ var machineMutants = []mutant{
 		name:   "entry applied before it is visible",
 		breaks: "a read immediately after an acknowledgement does not return the append",
 		edits: []edit{
+			{"fsm/commit.go", "\tm.applied.set(c.globals.Applied)\n", ""},
 			{"fsm/commit.go", "\tc.batch.Reset()\n", "\tc.batch.Reset()\n\tm.applied.set(c.globals.Applied)\n"},
-			{"fsm/commit.go", "\tm.applied.set(m.staged.globals.Applied)\n", ""},
 		},
 		caught: []catcher{inUnit("fsm", "TestAnEntryIsAppliedOnlyAfterItsPublication")},
+	},
+	{
+		name:   "deleted stream stays in the packed cache",
+		breaks: "a deleted stream comes back on a node with many streams",
+		edits:  []edit{{"fsm/stream_cache.go", "\t\ts.packed.remove(name)\n", ""}},
+		caught: []catcher{inUnit("fsm", "TestCachesAndBackgroundCommitsDoNotChangeTheDatabase")},
+	},
+	{
+		name:   "filter of IDs covers older streams",
+		breaks: "a replica stores a duplicate that the others drop",
+		edits:  []edit{{"fsm/new_ids.go", "f.above, f.count = lastAllocated, 0", "f.count = 0"}},
+		caught: []catcher{inUnit("fsm", "TestReplicasAgreeOnIDsHoweverTheyGroupEntries")},
 	},
 	{
 		name:   "replayed entries applied again",

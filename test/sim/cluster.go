@@ -68,6 +68,7 @@ type Cluster struct {
 	restored       atomic.Int64 // number of databases that were replaced by a snapshot
 	checkedAppends atomic.Int64 // see parts.checkCaches
 	checkedStates  atomic.Int64
+	checkedIDs     atomic.Int64
 	disks          map[string]*disk
 	clocks         map[string]*Clock
 	moved          map[string]string   // peer addresses that differ from the default, by ID
@@ -127,7 +128,8 @@ func (c *Cluster) Start(id string) *Node {
 func (c *Cluster) TryStart(id string) (*Node, error) {
 	n, err := openNode(parts{
 		id: id, clock: c.clocks[id], addr: c.addr(id), host: newHost(c.Net.HostAt(id, c.addr(id))), disco: c.gossip.Node(id),
-		disk: c.disks[id], opts: &c.opts, members: c.IDs, restored: &c.restored, checkedAppends: &c.checkedAppends, checkedStates: &c.checkedStates,
+		disk: c.disks[id], opts: &c.opts, members: c.IDs, restored: &c.restored, checkedAppends: &c.checkedAppends,
+		checkedStates: &c.checkedStates, checkedIDs: &c.checkedIDs,
 		fatal: func(err error) { c.t.Errorf("fatal error of %s: %v", id, err) },
 	})
 	if err != nil {

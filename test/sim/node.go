@@ -72,6 +72,7 @@ type parts struct {
 	restored       *atomic.Int64 // counts databases that were replaced by a snapshot
 	checkedAppends *atomic.Int64
 	checkedStates  *atomic.Int64
+	checkedIDs     *atomic.Int64
 }
 
 // openNode starts a node with the data on its disk.

@@ -63,8 +63,8 @@ func scenario(t *testing.T, seed uint64, duration time.Duration, change func(*Op
 		maps.Copy(faults, finishGroup(group, h))
 		RunTrials(c, h, seed)
 		faults["snapshots restored"] = int(c.restored.Load())
-		if opts.ChecksTails && (c.checkedAppends.Load() == 0 || c.checkedStates.Load() == 0) {
-			h.Errorf("no cached append or state was compared with the database")
+		if opts.ChecksTails && min(c.checkedAppends.Load(), c.checkedStates.Load(), c.checkedIDs.Load()) == 0 {
+			h.Errorf("no cached append, state or message ID was compared with the database")
 		}
 		if opts.Tier != nil {
 			maps.Copy(faults, store.faultCounts())

@@ -58,6 +58,7 @@ func (p parts) checkCaches(m *fsm.Machine) {
 	}
 	checked, err := m.CheckCaches()
 	p.checkedStates.Add(int64(checked.States))
+	p.checkedIDs.Add(int64(checked.IDs))
 	if p.checkedAppends.Add(int64(checked.Appends)); err != nil {
 		p.fatal(err)
 	}
