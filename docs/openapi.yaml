@@ -2761,13 +2761,7 @@ components:
           description: The time between the starts of two wakes.
         last_error: {type: string}
         pending_streams: {type: integer, format: int64, description: 'Only for a subscription that uses fetch, or if `streams` is incomplete.'}
-        progress:
-          type: object
-          description: A creation, a change of the patterns or a move of many cursors that is not complete yet.
-          required: [task, streams]
-          properties:
-            task: {type: string, enum: [link, rewind, skip]}
-            streams: {type: integer, format: int64, description: The streams that it has visited so far.}
+        progress: {$ref: '#/components/schemas/SubscriptionProgress'}
         streams_omitted: {type: boolean, description: There are more streams than `max_streams`.}
         failing_streams: {type: integer, format: int64}
         workers: {type: array, items: {$ref: '#/components/schemas/Worker'}}
@@ -2799,6 +2793,13 @@ components:
       description: The kind of the most urgent problem that affects the processing now. Later versions can add values.
       type: string
       enum: [active, paused, failed, no_workers, failing, workers_died, slow, deferred]
+    SubscriptionProgress:
+      type: object
+      description: A creation, a change of the patterns or a move of many cursors that is not complete yet.
+      required: [task, streams]
+      properties:
+        task: {type: string, enum: [link, rewind, skip]}
+        streams: {type: integer, format: int64, description: The streams that it has visited so far.}
     SubscriptionProblem:
       description: A part of the node's diagnosis. Lists have the most urgent problem first.
       type: object

@@ -75,10 +75,11 @@ func TestUntilWorksWithPatternsResumesAndTrims(t *testing.T) {
 func TestUntilRejectsBadInput(t *testing.T) {
 	_, base := dev(t, "--storage-mode=memory")
 	must(t, base, "", "created", "create", "a", "--content-type=json")
+	must(t, base, "", "created", "create", "rows", "--content-type=json", "--compact=state")
 	for args, want := range map[string]string{
 		"a --until yesterday": "--until: use a duration", "a --until=": "--until: use a duration", "a --until 1h --follow": "follow",
 		"a --until 1h -n 1": "last", "a --since 1h --until 2h": "earlier than --since", "--pattern=* --until x": "--until: use",
-		"missing --until 1h": "stream list",
+		"missing --until 1h": "stream list", "rows --until 0s": "compacted stream", "--pattern=* --until 0s": "compacted stream",
 	} {
 		if _, notes, code := ofStreams(t, base, "", strings.Fields("read "+args)...); code == 0 || !strings.Contains(notes, want) {
 			t.Errorf("%s: got exit %d, %s; want %s", args, code, notes, want)

@@ -41,7 +41,8 @@ var schemaOfType = map[string]map[string]string{
 	},
 	"httpapi/subscriptions": {
 		"subscriptionRequest": "SubscriptionConfig", "subscriptionBody": "Subscription", "wakeOptions": "", "linkBody": "Link",
-		"webhookBody": "Webhook", "signingBody": "WebhookSigning", "listedSubscription": "SubscriptionEntry",
+		"progressBody": "SubscriptionProgress",
+		"webhookBody":  "Webhook", "signingBody": "WebhookSigning", "listedSubscription": "SubscriptionEntry",
 		"cursorRequest": "Rewind", "patternList": "", "deliveringBody": "",
 		"wakeRequest": "AckRequest", "claimBody": "Claim", "ackBody": "AckResult", "skipBody": "SkipResult",
 		"fetchRequest": "FetchRequest", "leaseAck": "LeaseAck", "fetchBody": "FetchResult", "batch": "LeasedBatch",

@@ -15,7 +15,11 @@ import (
 // readFunc has the signature of client.Client.Read.
 type readFunc func(ctx context.Context, name, offset string) iter.Seq2[client.Chunk, error]
 
-var errRemovedMeanwhile = errors.New("a trim or retention has removed messages during the read; repeat the command")
+var (
+	errRemovedMeanwhile = errors.New("a trim or retention has removed messages during the read; repeat the command")
+	errNoIndexes        = errors.New("--until needs message indexes, which a compacted stream lacks; " +
+		"read it without this flag, or choose a pattern that does not match it")
+)
 
 // reader returns the read that --follow and --until select.
 func (r *streamRead) reader(c *client.Client) (readFunc, error) {
@@ -41,13 +45,16 @@ func readUntil(c *client.Client, until time.Time) readFunc {
 	return func(ctx context.Context, name, offset string) iter.Seq2[client.Chunk, error] {
 		return func(yield func(client.Chunk, error) bool) {
 			end, err := c.ReadPage(ctx, name, client.Since(until), 1)
+			if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Reason == "NO_NUMBERS" {
+				err = errNoIndexes
+			}
 			if err != nil {
 				yield(client.Chunk{}, err)
 				return
 			}
 			for chunk, err := range c.Read(ctx, name, offset) {
 				if err == nil && (chunk.Index == nil || chunk.NextIndex == nil || end.NextIndex == nil) {
-					err = errors.New("--until needs a stream with message indexes; read it without this flag")
+					err = errNoIndexes
 				}
 				switch {
 				case err != nil:
