@@ -154,7 +154,7 @@ func (k *APIKeys) rememberRemoved(previous, keys map[keyHash]*apiKey) {
 	maps.DeleteFunc(removed, func(_ keyHash, r removal) bool { return time.Since(r.at) >= formerTime })
 	for hash, key := range previous {
 		if keys[hash] == nil {
-			removed[hash] = removal{&FormerKeyError{key.principal.Name, errRemoved}, time.Now()}
+			removed[hash] = removal{&FormerKeyError{key.principal, errRemoved}, time.Now()}
 		}
 	}
 	k.removed.Store(&removed)
@@ -205,7 +205,7 @@ func (k *APIKeys) verify(token string) (*Principal, error) {
 		}
 		key.refusedAt.Store(&now)
 		k.expiredUsedAt.Store(&now)
-		return nil, &FormerKeyError{key.principal.Name, errExpired}
+		return nil, &FormerKeyError{key.principal, errExpired}
 	}
 	return key.principal, nil
 }

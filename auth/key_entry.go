@@ -25,8 +25,8 @@ type keyEntry struct {
 	Scopes            []string   `toml:"scopes"`
 	Streams           []string   `toml:"streams"`
 	Grants            []KeyGrant `toml:"grants"`
-	RequestsPerSecond *int       `toml:"requests_per_second"`
-	BytesPerSecond    any        `toml:"bytes_per_second"` // a number, or a text with a unit
+	RequestsPerSecond any        `toml:"requests_per_second"` // valid only as an int64
+	BytesPerSecond    any        `toml:"bytes_per_second"`    // a number, or a text with a unit
 	Expires           time.Time  `toml:"expires"`
 }
 
@@ -63,7 +63,7 @@ func (s KeySpec) Generate() (key, entry string, err error) {
 		e.Scopes, e.Streams, e.Grants = s.Grants[0].Scopes, s.Grants[0].Streams, nil
 	}
 	if s.Rates.RequestsPerSecond != 0 {
-		e.RequestsPerSecond = &s.Rates.RequestsPerSecond
+		e.RequestsPerSecond = int64(s.Rates.RequestsPerSecond)
 	}
 	if s.Rates.BytesPerSecond != 0 {
 		e.BytesPerSecond = s.Rates.BytesPerSecond
@@ -88,7 +88,7 @@ func (e keyEntry) format() string {
 		b.WriteString("]\n")
 	}
 	if e.RequestsPerSecond != nil {
-		fmt.Fprintf(&b, "requests_per_second = %d\n", *e.RequestsPerSecond)
+		fmt.Fprintf(&b, "requests_per_second = %d\n", e.RequestsPerSecond)
 	}
 	if e.BytesPerSecond != nil {
 		fmt.Fprintf(&b, "bytes_per_second = %d\n", e.BytesPerSecond)
@@ -112,11 +112,19 @@ func (e keyEntry) parse() (hash keyHash, key *apiKey, err error) {
 	if p.permissions, err = e.permissions(); err != nil {
 		return hash, nil, err
 	}
+	var requests *int
+	if e.RequestsPerSecond != nil {
+		n, isWhole := e.RequestsPerSecond.(int64)
+		if !isWhole {
+			return hash, nil, errors.New("requests_per_second must be a whole number of at least 1; to block the client, remove its key")
+		}
+		requests = new(int(n))
+	}
 	var bytes *string
 	if e.BytesPerSecond != nil {
 		bytes = new(fmt.Sprint(e.BytesPerSecond))
 	}
-	if p.rates, err = ParseRates(e.RequestsPerSecond, bytes); err != nil {
+	if p.rates, err = ParseRates(requests, bytes); err != nil {
 		return hash, nil, err
 	}
 	p.backend = &backendRights{streams: p.Patterns(Delete)}

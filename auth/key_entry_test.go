@@ -21,6 +21,7 @@ func TestAKeyHasTheUnionOfItsGrants(t *testing.T) {
 		short + inline + "requests_per_second = 5\nbytes_per_second = 100\n": "[{[read] [a]} {[append] [b c]}] {5 100}",
 		"bytes_per_second = \"64KiB\"\n" + table:                             "[{[append close] [d]}] {0 65536}",
 
+		"scopes = \"read\"\n":              "keys.toml:4:10: this value has the wrong type",
 		"grants = []\n":                    "no scope is given",
 		"scopes = [\"read\"]\n" + table:    "streams has no pattern",
 		"streams = [\"**\"]\n" + table:     "no scope is given",
@@ -33,7 +34,8 @@ func TestAKeyHasTheUnionOfItsGrants(t *testing.T) {
 
 		short + "requests_per_second = 0\n":     "requests_per_second is not between 1 and",
 		short + "requests_per_second = -1\n":    "requests_per_second is not between 1 and",
-		short + "requests_per_second = 0.5\n":   "keys.toml:6:",
+		short + "requests_per_second = 0.5\n":   "key 1 (a): requests_per_second must be a whole number of at least 1; to block",
+		short + "requests_per_second = '5'\n":   "requests_per_second must be a whole number",
 		short + "bytes_per_second = 0\n":        "bytes_per_second is not between 1 and",
 		short + "bytes_per_second = \"2TiB\"\n": "bytes_per_second is not between 1 and",
 		short + "bytes_per_second = \"fast\"\n": "is not a size",

@@ -109,6 +109,19 @@ func (p *Principal) IsUser() bool { return p.isUser }
 // nor a user, such as the holder of a token for one stream. Like Principal.IsUser, it is a guess that grants nothing.
 func IsBackend(p *Principal) bool { return p != nil && (p.isProgram || p.ClientID != "" && !p.isUser) }
 
+// IsVital reports whether operators should notice each refusal of a client. That is true of backends, but not of the admin
+// token, and not of devices, which are so many that they would hide a backend. It grants nothing.
+func IsVital(p *Principal) bool { return IsBackend(p) && p != adminTokenPrincipal && !p.isLikeDevice() }
+
+// isLikeDevice reports whether a credential only permits the use of existing streams that it names one by one.
+func (p *Principal) isLikeDevice() bool {
+	isWildcard := func(s stream.Segment) bool { return s.Kind != stream.Literal }
+	hasWildcard := func(pattern stream.Pattern) bool { return slices.ContainsFunc(pattern.Segments(), isWildcard) }
+	return !p.isOfService && !slices.ContainsFunc(p.permissions, func(granted permission) bool {
+		return granted.actions&^setOf(Read, Append, Close) != 0 || slices.ContainsFunc(granted.streams, hasWildcard)
+	})
+}
+
 // Rates returns the rate limits of the API key or the grants of the client.
 func (p *Principal) Rates() Rates { return p.rates }
 

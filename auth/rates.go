@@ -21,7 +21,7 @@ type Rates struct {
 // ParseRates parses the rates of an API key; nil keeps the default. It refuses 0, which an operator can mean as no limit or as
 // no access.
 func ParseRates(requests *int, bytes *string) (r Rates, err error) {
-	const remedy = "omit it for the node's default, or use a high rate to exempt the client"
+	const remedy = "omit it for the node's default, use a high rate to exempt the client, or remove its key to block it"
 	if requests != nil {
 		r.RequestsPerSecond = *requests
 		if *requests < 1 || *requests > RequestsPerSecondMax {

@@ -38,8 +38,8 @@ func unknownCredential(detail string) *Rejection {
 
 // FormerKeyError is the Cause of the Rejection of an API key that has expired, or that was removed recently.
 type FormerKeyError struct {
-	Name string // in the file
-	err  error
+	Client *Principal // as it was while the key was valid; only for messages
+	err    error
 }
 
 func (e *FormerKeyError) Error() string { return e.err.Error() }

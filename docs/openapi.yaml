@@ -2407,7 +2407,7 @@ components:
           description: Missing for the reason SEQUENCE_CONFLICT.
         reason: {type: string, description: 'The exact reason, such as STREAM_NOT_FOUND.'}
         cause: {type: string, description: 'Which case it is, if the reason has several, such as CLOSED for CONFIG_MISMATCH.'}
-        setting: {type: string, description: 'The setting of the limit that has refused the request, such as limits.max_body_bytes.'}
+        setting: {type: string, description: 'The setting of the limit that has refused the request, such as limits.max_body_bytes, or the field of the key or grant, such as requests_per_second.'}
         blocked_until: {type: string, format: date-time, description: 'The end of the block, for the reason FOLDER_BLOCKED.'}
         detail: {type: string, description: 'A sentence for people, which can change.'}
         instance: {type: string, description: The path of the request.}
@@ -3238,6 +3238,7 @@ components:
             `backends`, `limits`, `requests` and `conflicts` have the most refusals of their kind.
           type: object
           additionalProperties: {type: array, items: {$ref: '#/components/schemas/Tally'}}
+        cut: {type: array, items: {type: string}, description: The lists that have more than the ten rows shown. Absent if there are none.}
         missing: {type: array, items: {type: string}, description: 'Members that did not respond, or are older than version 0.9.0.'}
     Tally:
       type: object
@@ -3246,7 +3247,7 @@ components:
         party: {type: string, enum: [client, folder, stream]}
         name: {type: string, description: Cut after 200 bytes.}
         reason: {type: string, description: Of the refusals. Absent in the lists of the busiest.}
-        limit: {type: string, description: The key of the setting that has refused the requests. Absent for a fixed limit.}
+        limit: {type: string, description: 'The setting, or the field of the key or grant, that has refused the requests. Absent for a fixed limit.'}
         detail: {type: string, description: Explains a refusal that no limit has caused.}
         count: {type: integer, format: int64, description: The requests in the last five to ten minutes. An estimate on a busy cluster.}
     Point:

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"mainstem/auth"
+	"mainstem/cluster/vitals"
 	"mainstem/httpapi"
 	"mainstem/test/tiers"
 )
@@ -266,10 +267,16 @@ func TestTheRatesOfAKeyReplaceTheDefaults(t *testing.T) {
 				Grants: []auth.KeyGrant{{Scopes: []string{"append-only"}, Streams: []string{"s"}}}})
 			authenticator, _ := keyFile(t, entry)
 			n, _ := openParts(t, "s")
-			s := n.serve(httpapi.Config{Authenticator: authenticator,
+			monitor := runVitals(t)
+			s := n.serve(httpapi.Config{Authenticator: authenticator, Vitals: monitor,
 				ClientRequestsPerSecond: c.defaults.RequestsPerSecond, ClientBytesPerSecond: c.defaults.BytesPerSecond})
 			if got := accepted(t, s, key, "s", "0123456789", 20); got != c.want {
 				t.Fatalf("got %d appends, want %d", got, c.want)
+			}
+			setting := cmp.Or(c.setting, map[bool]string{true: "requests_per_second", false: "bytes_per_second"}[c.own.RequestsPerSecond > 0])
+			postText(s, base+"s", "0123456789", "Authorization", key).wantCause(t, "", setting)
+			if rows := monitor.Tallies(vitals.RefusedByLimits); len(rows) != 1 || rows[0].Limit != setting {
+				t.Fatalf("got %v in the top list, want %s", rows, setting)
 			}
 			fresh := n.serve(httpapi.Config{Authenticator: authenticator,
 				ClientRequestsPerSecond: c.defaults.RequestsPerSecond, ClientBytesPerSecond: c.defaults.BytesPerSecond})

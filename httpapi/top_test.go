@@ -9,10 +9,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"mainstem/auth"
 	"mainstem/cluster/vitals"
+	"mainstem/httpapi"
 	"mainstem/internal/conditions"
 )
 
@@ -104,4 +108,49 @@ func TestTheTopListsNameARefusedClientAndNoSecret(t *testing.T) {
 			}
 		})
 	}
+}
+
+type onlySecret string
+
+func (s onlySecret) Valid() []string { return []string{string(s)} }
+
+func TestNeitherDevicesNorTheAdminTokenAreRefusedBackends(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const adminToken = "the-token-of-the-operator"
+		keys, entries := []string{"Bearer " + adminToken}, ""
+		for name, grants := range map[string][]auth.KeyGrant{
+			"device": {{Scopes: []string{"append-only"}, Streams: []string{"d/1"}},
+				{Scopes: []string{"read", "append"}, Streams: []string{"d/2"}}},
+			"consumer": {{Scopes: []string{"read", "subscribe"}, Streams: []string{"d/1"}}},
+			"reader":   {{Scopes: []string{"append"}, Streams: []string{"d/1"}}, {Scopes: []string{"read"}, Streams: []string{"d/2", "d/*"}}},
+		} {
+			key, entry := generateKey(t, auth.KeySpec{Name: name, Grants: grants})
+			keys, entries = append(keys, key), entries+entry
+		}
+		authenticator, write := keyFile(t, entries)
+		authenticator.AdminToken = onlySecret(adminToken)
+		monitor := runVitals(t)
+		s := newNode(t).serve(httpapi.Config{Authenticator: authenticator, Vitals: monitor})
+		go authenticator.Run(t.Context())
+		wantRefused := func(backends, others string) {
+			t.Helper()
+			monitor.ForgetNames()
+			for _, key := range keys {
+				postText(s, base+"other", "x", "Authorization", key)
+			}
+			for list, want := range map[vitals.List]string{vitals.RefusedBackends: backends, vitals.RefusedRequests: others} {
+				var got []string
+				for _, r := range monitor.Tallies(list) {
+					got = append(got, r.Name+" "+r.Reason)
+				}
+				if strings.Join(got, ", ") != want {
+					t.Errorf("%s: got %q, want %s", list, got, want)
+				}
+			}
+		}
+		wantRefused("key consumer NOT_ALLOWED, key reader NOT_ALLOWED", "key device NOT_ALLOWED, operator NOT_ALLOWED")
+		write("# no keys\n")
+		time.Sleep(3 * time.Second)
+		wantRefused("key consumer BAD_CREDENTIALS, key reader BAD_CREDENTIALS", "key device BAD_CREDENTIALS, operator NOT_ALLOWED")
+	})
 }

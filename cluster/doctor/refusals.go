@@ -32,6 +32,9 @@ func checkRefusals(x Examination) (results []result) {
 	for _, r := range rows {
 		results = append(results, okay("%s in the last %s", r, topTime()))
 	}
+	if x.Top != nil && (x.Top.IsCut(vitals.RefusedByLimits) || x.Top.IsCut(vitals.RefusedRequests)) {
+		results = append(results, okay("there were more refusals; only the highest counts are shown"))
+	}
 	return results
 }
 
@@ -40,6 +43,11 @@ func checkBackends(x Examination) (results []result) {
 		r := okay("%s in the last %s", row, topTime())
 		r.isNotice = true
 		results = append(results, r)
+	}
+	if x.Top.IsCut(vitals.RefusedBackends) {
+		r := okay("more backends were denied access; only the %d highest counts are shown", len(results))
+		r.isNotice, r.risk = true, "a backend that has stopped after its first refusal can be missing from this list"
+		results = append(results, r.withFix("check that the backends whose credentials you have changed still work"))
 	}
 	return results
 }

@@ -79,6 +79,7 @@ type Tally struct {
 type Top struct {
 	Requests int64            `json:"requests"` // of all clients
 	Lists    map[List][]Tally `json:"lists"`
+	Cut      []List           `json:"cut,omitempty"` // the lists from which SumTops has left out rows
 }
 
 // QuotedName returns the name with escapes for all characters that are invisible or control a terminal.
@@ -95,6 +96,9 @@ func (t Tally) String() string {
 // Percent returns the share of all requests that a row has.
 func (t Top) Percent(row Tally) int64 { return 100 * row.Count / max(t.Requests, row.Count, 1) }
 
+// IsCut reports whether a list has more rows than it shows.
+func (t Top) IsCut(list List) bool { return slices.Contains(t.Cut, list) }
+
 // SumTops adds up the lists of several nodes.
 func SumTops(tops []Top) Top {
 	sum := Top{Lists: map[List][]Tally{}}
@@ -105,7 +109,11 @@ func SumTops(tops []Top) Top {
 		}
 	}
 	for _, list := range allLists {
-		sum.Lists[list] = SumTallies(sum.Lists[list])
+		rows := highest(sum.Lists[list], rowsShown+1)
+		if len(rows) > rowsShown {
+			rows, sum.Cut = rows[:rowsShown], append(sum.Cut, list)
+		}
+		sum.Lists[list] = rows
 	}
 	return sum
 }

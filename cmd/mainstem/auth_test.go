@@ -80,6 +80,17 @@ func TestAuthCheckShowsTheGrantsAndRatesOfANewKey(t *testing.T) {
 	}
 }
 
+func TestAuthCheckNamesTheRateOfAThrottledKey(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "keys.toml")
+	key := addKey(t, file, "--name=device", "--grant=read=d", "--bytes-per-second=1")
+	_, base := dev(t, "--storage-mode=memory", "--auth-keys="+file)
+	runWith(t, nil, "auth", "check", key, "--url", base) // The response uses up the bytes of several minutes.
+	const want = "bytes_per_second = 1, set by its key or grant"
+	if out, errOut, code := runWith(t, nil, "auth", "check", key, "--url", base); code != 1 || !strings.Contains(errOut, want) {
+		t.Errorf("got exit code %d and\n%s%s\nwant %s", code, out, errOut, want)
+	}
+}
+
 func TestAuthCommandsCheckTheirInput(t *testing.T) {
 	inDirWithKeys(t)
 	const newKey, token, config = "auth new-key --name=a --scopes=read ", "auth token --key=private.pem ", "config check --data-dir=d --config=grants.toml "

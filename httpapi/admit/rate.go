@@ -2,6 +2,7 @@ package admit
 
 import (
 	"cmp"
+	"fmt"
 	"strings"
 	"sync"
 	"time"
@@ -80,13 +81,13 @@ func (l *rates) of(who Client) *clientRates {
 func (l *rates) admit(r *clientRates, cost Cost) error {
 	now := l.now()
 	if wait := r.requests.take(now, cost.Requests, false); wait > 0 {
-		return r.requests.refusal(problem.RequestRate, wait)
+		return r.requests.refusal(problem.RequestRate, "requests_per_second", wait)
 	}
 	if cost.BodyBytes > l.bodyBytesMax {
 		return nil // The handler rejects the body as too large.
 	}
 	if wait := r.bytes.take(now, int(max(cost.BodyBytes, 1)), false); wait > 0 {
-		return r.bytes.refusal(problem.ByteRate, wait)
+		return r.bytes.refusal(problem.ByteRate, "bytes_per_second", wait)
 	}
 	return nil
 }
@@ -99,9 +100,13 @@ func (a *allowance) setting(limit *problem.Kind) string {
 	return limit.Setting
 }
 
-func (a *allowance) refusal(limit *problem.Kind, wait time.Duration) error {
+// refusal returns the error for an exceeded rate. field is the name of the rate in a key or a grant.
+func (a *allowance) refusal(limit *problem.Kind, field string, wait time.Duration) error {
 	err := limit.After(wait)
-	err.Detail = strings.Replace(err.Detail, limit.Setting, a.setting(limit), 1)
+	if a.isOwn {
+		err.OwnSetting = field
+		err.Detail = strings.Replace(err.Detail, limit.Setting, fmt.Sprintf("%s = %d, %s", field, a.perSecond, ownRate), 1)
+	}
 	return err
 }
 

@@ -17,6 +17,7 @@ import (
 type Error struct {
 	Kind         *Kind
 	Detail       string
+	OwnSetting   string        // the field of a key or grant that replaces Kind.Setting; "" if none
 	RetryAfter   time.Duration // 0 for the default of the status
 	Folder       string        // whose quota is exceeded; "" if none
 	BlockedUntil time.Time     // the end of the block that has refused a creation; zero if none
@@ -26,6 +27,9 @@ type Error struct {
 func (e *Error) Error() string        { return e.Detail }
 func (e *Error) Unwrap() error        { return e.Err }
 func (e *Error) Is(target error) bool { return target == error(e.Kind) }
+
+// Setting names the place where an operator can change the limit. It returns "" if there is none.
+func (e *Error) Setting() string { return cmp.Or(e.OwnSetting, e.Kind.Setting) }
 
 // Error returns the default detail.
 func (k *Kind) Error() string { return k.detail(k.What) }

@@ -72,8 +72,8 @@ func (e *Error) Details(more ...Member) Details {
 	if k.Cause != "" {
 		d.More = append(d.More, Member{"cause", k.Cause})
 	}
-	if k.Setting != "" {
-		d.More = append(d.More, Member{"setting", k.Setting})
+	if setting := e.Setting(); setting != "" {
+		d.More = append(d.More, Member{"setting", setting})
 	}
 	if !e.BlockedUntil.IsZero() {
 		d.More = append(d.More, Member{"blocked_until", e.BlockedUntil.Format(time.RFC3339Nano)})

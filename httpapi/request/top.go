@@ -45,19 +45,17 @@ func (c *Context) countRefusal(refusal *problem.Error) {
 	case k.Status >= http.StatusInternalServerError, k.Status == http.StatusNotFound && k != problem.NoRoute:
 		return
 	case isKey:
-		list, e.Name, e.Detail = vitals.RefusedBackends, "key "+key.Name, "the key "+key.Error()
+		client, e.Detail = key.Client, "the key "+key.Error()
 	case isToken:
 		client, e.Detail = token.Backend, "tokens are refused because "+token.Error()
-		if client != nil {
-			list = vitals.RefusedBackends
-		}
-	case k.Reason == problem.LacksScope.Reason && auth.IsBackend(client):
-		list = vitals.RefusedBackends
 	case k.Status == http.StatusConflict, k.Status == http.StatusGone, k.Status == http.StatusPreconditionFailed:
 		list = vitals.Conflicts
 		if name := c.usedStream(); name != "" {
 			e.Party, e.Name = vitals.Stream, name
 		}
+	}
+	if (isKey || isToken || k.Reason == problem.LacksScope.Reason) && auth.IsVital(client) {
+		list = vitals.RefusedBackends
 	}
 	if e.Name == "" {
 		e.Name = c.clientName(client)
@@ -71,7 +69,7 @@ func (c *Context) countLimit(refusal *problem.Error) {
 	if k.Shared != nil {
 		monitor.CountRefusal(k.Shared)
 	}
-	e := vitals.Entry{Party: k.Party, Reason: k.Reason, Limit: k.Setting}
+	e := vitals.Entry{Party: k.Party, Reason: k.Reason, Limit: refusal.Setting()}
 	switch k.Party {
 	case vitals.Folder:
 		e.Name = refusal.Folder

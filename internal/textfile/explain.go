@@ -224,6 +224,8 @@ func ExplainTOML(err error, path string, text []byte) error {
 	switch {
 	case strings.HasSuffix(message, "at start of value"): // The message has the first character, which can be secret.
 		message = `expected a value; write a text in quotation marks, and true or false in small letters`
+	case strings.HasPrefix(message, "cannot decode TOML "), strings.HasPrefix(message, "cannot store "): // They name types of Go.
+		message = `this value has the wrong type; write a text as "a", a list as ["a", "b"], and a number or a date without quotation marks`
 	case strings.Contains(message, "escape"):
 		message += `; write \\ for a backslash, or put the text in single quotation marks`
 	}

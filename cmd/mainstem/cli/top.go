@@ -73,6 +73,9 @@ func printTop(out io.Writer, top wire.Top) error {
 				fmt.Fprintf(w, "%d\t%s\t%s %s\t%s\n", r.Count, r.Reason, r.Party, r.QuotedName(), cmp.Or(r.Limit, r.Detail, "-"))
 			}
 		}
+		if top.IsCut(table.list) {
+			fmt.Fprintf(w, "(and more; only the %d highest counts are shown)\n", len(rows))
+		}
 	}
 	return w.Flush()
 }
