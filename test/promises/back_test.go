@@ -215,10 +215,11 @@ func (r *release) checkHeldData(t *testing.T) {
 	}
 }
 
-// forRelease omits the fields that only today's program shows. The release has the mark of a will in its headers.
+// forRelease omits the fields that only today's program shows. The release has the mark of a will in its headers,
+// and a subscription's state is a diagnosis, which is not stored.
 func (o observation) forRelease() observation {
 	for _, facts := range o {
-		maps.DeleteFunc(facts, func(name, _ string) bool { return strings.HasSuffix(name, "].close_will") })
+		maps.DeleteFunc(facts, func(name, _ string) bool { return strings.HasSuffix(name, "].close_will") || name == ".state" })
 	}
 	return o
 }
