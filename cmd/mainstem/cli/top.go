@@ -54,7 +54,8 @@ func newTopCommand(in Invocation) *cobra.Command {
 
 func printTop(out io.Writer, top wire.Top) error {
 	w := newTable(out)
-	fmt.Fprintf(w, "Requests in the last %.0f to %.0f minutes: %d\n", vitals.TopTime.Minutes()/2, vitals.TopTime.Minutes(), top.Requests)
+	fmt.Fprintf(w, "Requests in the last %.0f to %.0f minutes, or since a folder was erased: %d\n",
+		vitals.TopTime.Minutes()/2, vitals.TopTime.Minutes(), top.Requests)
 	if len(top.Missing) > 0 {
 		fmt.Fprintf(w, "Not included: %s (no response, or older than version 0.9.0)\n", strings.Join(top.Missing, ", "))
 	}

@@ -13,7 +13,8 @@ export default async function top({ poll }) {
     const cards = (titles, columns) => Object.entries(titles).map(([list, title]) =>
       lists[list].length > 0 && card(title, table(title, lists[list], columns),
         cut.includes(list) && h("p.muted", `There are more. Only the ${lists[list].length} highest counts are shown.`)))
-    refill(content, h("p.muted", `${count(requests, "request")} in the last 5 to 10 minutes. On a busy cluster, the counts are estimates.`),
+    refill(content, h("p.muted", `${count(requests, "request")} in the last 5 to 10 minutes, or since a folder was erased. ` +
+      `On a busy cluster, the counts are estimates.`),
       missing.length > 0 && h("p.banner.warning", `Not included: ${missing.join(", ")} (no response, or older than version 0.9.0).`),
       requests === 0 && h("div.card", empty("No recent requests", "Clients appear here as soon as they read or write.")),
       cards(busiest, { Name: nameOf, Requests: (r) => number(r.count),
