@@ -2,6 +2,7 @@
 import { Credentials, type Token, type TokenSource } from "./credentials.ts"
 import {
   AuthenticationError,
+  describeError,
   errorOf,
   InvalidRequestError,
   MainstemError,
@@ -311,7 +312,7 @@ export class Connection {
     } catch (cause) {
       attempt.abort()
       if (cause instanceof InvalidRequestError) throw cause
-      const detail = (cause as Error | undefined)?.message
+      const detail = describeError(cause)
       if (response) {
         const text = `The body of the response from ${this.nodes[node]} cannot be read (${detail}).`
         throw new UnavailableError(`${text} Check the network and each proxy.`, { cause })

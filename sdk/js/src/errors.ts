@@ -137,6 +137,24 @@ shareWithCopies({
   InvalidRequestError,
 })
 
+const causesMax = 8
+
+/** Joins an error and its causes. */
+export function describeError(error: unknown): string {
+  let text = ""
+  try {
+    for (let depth = 0; depth < causesMax && error !== undefined && error !== null; depth++) {
+      const { message, name, cause, errors } = error as Partial<AggregateError>
+      const part = message || name || (typeof error === "string" ? error : JSON.stringify(error))
+      if (part && !text.includes(part)) text += text ? `: ${part}` : part
+      error = cause ?? errors?.[0]
+    }
+  } catch {
+    // A handler can throw any value, even one that has no string form.
+  }
+  return text
+}
+
 export const urlRemedy = "Set url to the address of a node."
 
 /** Returns the error for a failed response. `request` names the method and the URL, without the query. */

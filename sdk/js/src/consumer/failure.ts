@@ -1,5 +1,5 @@
 // What the server stores about a failed call.
-import { MainstemError, shareWithCopies } from "../errors.ts"
+import { describeError, MainstemError, shareWithCopies } from "../errors.ts"
 
 /**
  * Throw this from a consumer's handler to get its message again later, as a [timer](guides/timers.md) or after a
@@ -35,11 +35,10 @@ export interface Failure {
 }
 
 const textBytesMax = 256
-const causesMax = 8
 
 export function failureOf(error: unknown): Failure {
   const delayMs = error instanceof RetryAfterError ? Math.ceil(error.seconds * 1000) : 0
-  return { text: shorten(describe(error)) || "The handler failed.", delayMs }
+  return { text: shorten(describeError(error)) || "The handler failed.", delayMs }
 }
 
 function secondsOf(retryAfter: number | Date | string | null | undefined): number {
@@ -49,22 +48,6 @@ function secondsOf(retryAfter: number | Date | string | null | undefined): numbe
   // An HTTP date is always in GMT, but one of its obsolete forms omits the zone.
   const date = Date.parse(retryAfter.endsWith("GMT") ? retryAfter : `${retryAfter} GMT`)
   return Math.ceil((date - Date.now()) / 1000)
-}
-
-/** Joins an error and its causes. */
-function describe(error: unknown): string {
-  let text = ""
-  try {
-    for (let depth = 0; depth < causesMax && error !== undefined && error !== null; depth++) {
-      const { message, name, cause, errors } = error as Partial<AggregateError>
-      const part = message || name || (typeof error === "string" ? error : JSON.stringify(error))
-      if (part && !text.includes(part)) text += text ? `: ${part}` : part
-      error = cause ?? errors?.[0]
-    }
-  } catch {
-    // A handler can throw any value, even one that has no string form.
-  }
-  return text
 }
 
 /** Cuts out the middle, because the root cause comes last. */

@@ -180,11 +180,13 @@ describe("errors", { timeout }, () => {
     const expired = await createToken({ privateKey, streams: "**", expiresInSeconds: -100 })
     const narrow = await createToken({ privateKey, streams: "other" })
     const busy = () => Promise.resolve(Response.json({ reason: "NO_LEADER", detail: "no leader" }, { status: 503 }))
+    const untrusted = () => Promise.reject(new TypeError("fetch failed", { cause: Error("self-signed certificate") }))
     const cases: [Partial<sdk.ConnectionOptions>, typeof sdk.MainstemError, RegExp][] = [
       [{ url: "localhost:4437" }, sdk.WrongUrlError, /not an HTTP URL/],
       [{ url: undefined }, sdk.WrongUrlError, /not an HTTP URL/],
       [{ url: `http://user:${apiKey}@${dead}` }, sdk.WrongUrlError, /password/],
-      [{ url: `http://${dead}` }, sdk.WrongUrlError, /No node responds .* start the node/],
+      [{ url: `http://${dead}` }, sdk.WrongUrlError, /No node responds .*ECONNREFUSED.* start the node/],
+      [{ fetch: untrusted, retrySeconds: 0 }, sdk.WrongUrlError, /\(fetch failed: self-signed certificate\)/],
       [{ url: `${urls[0]}/api` }, sdk.WrongUrlError, /404.*Set url to the address of a node/],
       [{ url: page }, sdk.WrongUrlError, /not from Mainstem/],
       [{ token: undefined }, sdk.AuthenticationError, /requires authentication.*Set token/],
