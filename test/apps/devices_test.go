@@ -122,6 +122,52 @@ func TestDeviceGuideSurvivesKillsOutageRetentionAndErase(t *testing.T) {
 	}
 }
 
+func TestDeviceOfTheGuideKeepsItsReadingsAfterAClockJump(t *testing.T) {
+	harness.Parallel(t, harness.Waiting)
+	f := startFleet(t, 1, "acme/1")
+	writeScript(t, f.dir, "ahead.mjs", "const now = Date.now; Date.now = () => now() + 365 * 86400_000")
+	for i, step := range []struct {
+		node  string
+		warns bool
+	}{{"node --import ./ahead.mjs", false}, {"node", true}, {"GENERATION=9 node", false}, {"GENERATION=10 node", false}, {"node", true}} {
+		out := f.run(fmt.Sprintf("echo %d | DS_TOKEN=$(cat acme-1.key) %s device.mjs acme/1", i+1, step.node))
+		if strings.Contains(out, "raise GENERATION") != step.warns {
+			t.Errorf("step %d: got the output %q, want a warning: %t", i, out, step.warns)
+		}
+	}
+	readings := f.read("fleet/acme/1/readings")
+	if checkCounter(t, readings); len(readings) != 5 {
+		t.Errorf("got %d readings, want 5", len(readings))
+	}
+	f.start("node dashboard.mjs acme").waitOutput(t, "fleet/acme/1/readings=5\n")
+}
+
+func TestAggregatesOfTheDeviceGuideNeedNoRequestPerReading(t *testing.T) {
+	harness.Parallel(t, harness.Waiting)
+	const readings, results = "fleet/acme/1/readings", "fleet/acme/1/minutes"
+	f := startFleet(t, 1, "acme/1")
+	writeScript(t, f.dir, "array.json", "["+strings.Repeat(`{"celsius":1},`, 19_999)+`{"celsius":1}]`)
+	writeScript(t, f.dir, "trace.mjs", "const send = fetch; globalThis.fetch = (url, init) => (console.log(url), send(url, init))")
+	worker := f.start("node --import ./trace.mjs minutes.mjs")
+	f.await("mainstem subscription show minutes")
+	create := func(name string) string { return " && mainstem stream create --content-type json " + name }
+	flood := "mainstem stream append " + readings + " < array.json"
+	for _, command := range []string{
+		flood,
+		"mainstem subscription rewind --all minutes",
+		"mainstem stream delete " + results + create(results) + " && mainstem subscription rewind --all minutes",
+		"mainstem stream delete --prefix fleet/acme/ --erase --yes" + create(results) + create(readings) + " && " + flood,
+	} {
+		f.run(command)
+		f.awaitCount(results, 1)
+		f.awaitBacklog("minutes", "0 streams$")
+		f.checkMinutes("acme/1", f.read(readings))
+	}
+	if got := strings.Count(fileText(t, worker.logPath), results); got == 0 || got > 100 {
+		t.Errorf("got %d requests for %s, want a few for each pass over the readings", got, results)
+	}
+}
+
 func TestSlowEndpointsOfTheDeviceGuideDelayNoOther(t *testing.T) {
 	harness.Parallel(t, harness.Waiting)
 	const slow = 40
@@ -183,12 +229,16 @@ func startFleet(t *testing.T, nodes int, devices ...string) *fleet {
 	forDevice := func(name, pattern string) {
 		id := strings.Replace(name, "/", "-", 1)
 		customer, device, _ := strings.Cut(name, "/")
+		command := submatch(t, page, pattern)
+		if device == "flood" { // At the rate of the guide, it would need an hour to reach its retention limit.
+			command = strings.Replace(command, "--bytes-per-second 4KiB", "", 1)
+		}
 		f.run(strings.NewReplacer("acme/1", name, "acme-1", id, "device.key", id+".key", "acme", customer, " 1/", " "+device+"/").
-			Replace(submatch(t, page, pattern)))
+			Replace(command))
 	}
-	f.run(submatch(t, page, `(?s)\$ (mainstem auth new-key --name backend.*?backend\.key)`))
+	f.run(submatch(t, page, `(?s)\$ (\(umask 077; mainstem auth new-key --name backend.*?keys\.toml)`))
 	for _, name := range devices {
-		forDevice(name, `(?s)\$ (mainstem auth new-key --name acme-1.*?device\.key)`)
+		forDevice(name, `(?s)\$ (\(umask 077; mainstem auth new-key --name acme-1.*?keys\.toml)`)
 	}
 	f.cluster.Start()
 	f.cluster.WaitReady()
