@@ -24,7 +24,7 @@ once in 30 s. The consumer and the readers must receive every message once and i
 - **NATS** has no credentials, and remembers an ID for 15 s. Each worker has a durable, replicated pull consumer for its third of the subjects,
   because workers that share one would lose the order.
 - With **a stream per order,** a new stream replaces each one after five messages.
-- The streams of all rows are new, so a [filter](design/storage.md#new-streams) saves most lookups of IDs during the first 262,144 messages.
+- The streams of all rows are new, so a Bloom filter saves most lookups of IDs during the first 262,144 messages.
   Long-lived streams need one for each append, which costs about a tenth more.`
 
 const (
