@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -42,7 +41,7 @@ func newTopCommand(in Invocation) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var top wire.Top
 			err := n.show(cmd.Context(), wire.TopPath, &top, func() error { return printTop(n.out, top) })
-			if refused, ok := errors.AsType[*statusError](err); ok && refused.status == http.StatusNotFound {
+			if refusalStatus(err) == http.StatusNotFound {
 				return fmt.Errorf("%w; this command needs the admin API of a node with version 0.9.0 or later", err)
 			}
 			return err
