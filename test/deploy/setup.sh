@@ -36,3 +36,4 @@ provide etcd from_conda etcd=3.4.16
 provide docker-compose from_conda docker-compose=2.40.1
 provide "prometheus promtool" from_debian prometheus
 provide kube-score from_source github.com/zegl/kube-score/cmd/kube-score@v1.20.0
+provide helm-diff from_source github.com/databus23/helm-diff/v3@v3.9.10

@@ -58,6 +58,12 @@ func install(o operator) {
 	o.startLedger()
 	o.want(o.follow("If something is wrong"), "1 of 3 nodes may fail")
 	o.await(kubectl+"get pdb mainstem -o jsonpath='{.status.disruptionsAllowed} of {.status.currentHealthy}'", "1 of 3")
+
+	diff := o.section("`helm diff` and Helmfile")[0]
+	o.wantRefusal(strings.Replace(diff, "--dry-run=server", "", 1), "the nodes need a credential")
+	if changes := o.run(diff); changes != "" {
+		o.Fatalf("helm diff reports changes directly after the installation:\n%s", changes)
+	}
 }
 
 func addKeys(o operator) {

@@ -34,9 +34,10 @@ func TestPrepare(t *testing.T) {
 	output := func(program string, args ...string) string {
 		return strings.TrimSpace(harness.Output(t, root, program, args...))
 	}
-	for _, name := range []string{"helm", "kubectl", "prometheus"} {
+	for _, name := range []string{"helm", "helm-diff", "kubectl", "prometheus"} {
 		o.link("bin/"+name, harness.Need(t, filepath.Join(output("test/deploy/setup.sh", "path"), name)))
 	}
+	o.write(".local/share/helm/plugins/diff/plugin.yaml", "name: diff\ncommand: helm-diff\n")
 	o.link("bin/minio", harness.Need(t, output("test/s3/setup.sh", "MinIO")))
 	o.link(chart, filepath.Join(root, chart))
 
