@@ -27,8 +27,9 @@ import (
 // The last step serves the streams that were active at a crash, and those of earlier versions and of a restore.
 
 const (
-	// tailIdle is the time of the log without an append after which a stream is no longer active.
-	tailIdle stream.Time = 10_000
+	// tailIdle is the time of the log without an append after which a stream is no longer active. Appends that are
+	// further apart write a note each, which doubles their keys.
+	tailIdle stream.Time = 60_000
 	// cacheBytesPerTail gives twice as many active streams as the writer of the state machine caches.
 	cacheBytesPerTail = 512
 	// idleChecksMin is the number of active streams that a commit can check, beside one for each of its changes.

@@ -64,6 +64,20 @@ func TestAnActiveStreamWritesNoNotes(t *testing.T) {
 	}
 }
 
+func TestAppendsThatAreHalfAMinuteApartWriteNoNotes(t *testing.T) {
+	var tails activeTails
+	var got []uint32
+	for i, now := range []stream.Time{0, 30_000, 60_000, 90_000} {
+		var notes pebble.Batch
+		tails.commit(&notes, nil, &Globals{Now: now}, 10) // This would settle an idle stream.
+		tails.commit(&notes, []tailChange{{tailMoved, "a", Tail{End: uint64(i), At: now}}}, &Globals{Now: now}, 10)
+		got = append(got, notes.Count())
+	}
+	if want := []uint32{1, 1, 0, 0}; !slices.Equal(got, want) {
+		t.Fatalf("got %v keys for notes, want %v", got, want)
+	}
+}
+
 // The walk finds no note, and writes the result of its search after other commits.
 func TestAWalkNotesNothingOutdated(t *testing.T) {
 	for name, c := range map[string]struct {
