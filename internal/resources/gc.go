@@ -18,9 +18,10 @@ const (
 	// of a few streams has 4 MB of live data. The runtime would collect at 8 MB, several times per second,
 	// and stop all processors each time.
 	smallHeap = 48 << 20
-	// smallHeapIntervals is the time between collections, in gcInterval, while the heap stays below smallHeap. A collection
-	// on any node can delay the appends of a single writer, so one per second would reach their p99.
-	smallHeapIntervals = 4
+	// longIntervals is the time between collections, in gcInterval, while the heap stays below smallHeap. A collection
+	// on any node can delay the appends of a single writer, so one per second would reach their p99. It also applies
+	// to a heap with many pointers.
+	longIntervals = 4
 	// intervalMin keeps a few allocations between two close collections from looking like a high rate.
 	intervalMin = gcInterval / 4
 
@@ -116,8 +117,10 @@ func (p *gcPacer) stop() {
 func percentFor(h heap, inInterval uint64) int {
 	live := max(h.live, 1)
 	growth := max(h.scanned, min(max(inInterval, growthMin), growthMax))
+	// With many cached streams, a collection takes several tenths of a second, so a busy node spends memory to have fewer.
+	growth = max(growth, min(2*h.scanned, longIntervals*inInterval, 2*growthMax))
 	room := smallHeap - min(live, smallHeap)
-	growth = max(min(growth, max(live, room)), min(smallHeapIntervals*inInterval, room))
+	growth = max(min(growth, max(live, room)), min(longIntervals*inInterval, room))
 	return int(min(max(growth*100/live, percentMin), percentMax))
 }
 

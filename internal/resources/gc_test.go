@@ -27,6 +27,9 @@ func TestGarbageFollowsTheLoad(t *testing.T) {
 		"full caches under load":         {256, 16, 500, 25},
 		"large caches":                   {4096, 16, 500, 20},
 		"data with pointers":             {200, 150, 1, 75},
+		"cached streams under load":      {125, 50, 30, 80},
+		"cached streams and few appends": {125, 50, 10, 40},
+		"many pointers under load":       {400, 100, 500, 32},
 		"stacks in addition to the heap": {100, 300, 1, 100},
 	} {
 		if got := percentFor(heap{live: tt.live << 20, scanned: tt.scanned << 20}, tt.inInterval<<20); got != tt.want {
