@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -56,6 +57,10 @@ func (c *clientTLS) load(content [][]byte) error {
 	if err != nil {
 		return fmt.Errorf("transport.tls.cert_path %s and key_path %s: %w", c.cfg.CertPath, c.cfg.KeyPath, err)
 	}
+	if old := c.current.Load(); old != nil && lostIntermediate(old.Certificates[0], pair) {
+		return fmt.Errorf("transport.tls.cert_path %s: the file no longer has the intermediate certificate %q, without which clients "+
+			"cannot verify the node; write the full chain to the file", c.cfg.CertPath, pair.Leaf.Issuer)
+	}
 	t := &tls.Config{
 		Certificates: []tls.Certificate{pair},
 		MinVersion:   settings.TLSVersion(c.cfg.MinVersion),
@@ -72,6 +77,16 @@ func (c *clientTLS) load(content [][]byte) error {
 	c.metrics.setExpiry(pair.Leaf.NotAfter)
 	c.current.Store(t)
 	return nil
+}
+
+// lostIntermediate reports whether a renewed certificate comes alone, although its issuer is an intermediate of the old chain.
+// A node does not know which roots its clients trust, so it cannot check a chain in general.
+func lostIntermediate(old, renewed tls.Certificate) bool {
+	if len(renewed.Certificate) > 1 || len(old.Certificate) < 2 {
+		return false
+	}
+	issuer, err := x509.ParseCertificate(old.Certificate[1])
+	return err == nil && !bytes.Equal(issuer.RawIssuer, issuer.RawSubject) && renewed.Leaf.CheckSignatureFrom(issuer) == nil
 }
 
 func (c *clientTLS) loaded() {
