@@ -92,10 +92,10 @@ func (m *Machine) EachBlock(after *stream.Digest, visit func(stream.Digest, stre
 }
 
 // sweepBlocks lets the rules check each block whose stored end is not after a time.
-func (m *Machine) sweepBlocks(ctx context.Context, until stream.Time, submit func(context.Context, stream.Command) error) error {
-	return m.eachDue(storage.BlockIndex, until, func(digest stream.Name) error {
+func (m *Machine) sweepBlocks(ctx context.Context, until stream.Time, submit Submit) error {
+	return m.submitDue(ctx, storage.BlockIndex, until, submit, func(digest stream.Name) stream.Command {
 		c := stream.UnblockFolder{OnlyIfEnded: true}
 		copy(c.Folder[:], digest)
-		return submit(ctx, c)
+		return c
 	})
 }

@@ -52,7 +52,7 @@ type Rescheduler struct {
 	Machine    *Machine
 	Compaction CompactionConfig
 	Now        func() time.Time
-	Submit     func(context.Context, stream.Command) error
+	Submit     Submit
 }
 
 // Run returns when ctx ends.

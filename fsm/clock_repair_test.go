@@ -25,10 +25,10 @@ func (n *node) followRewinds() {
 	defer cancel()
 	var mu sync.Mutex
 	fsm.Rescheduler{Machine: n.Machine, Now: func() time.Time { return time.UnixMilli(int64(n.now)) },
-		Submit: func(_ context.Context, c stream.Command) error {
+		Submit: func(_ context.Context, c ...stream.Command) error {
 			mu.Lock()
 			defer mu.Unlock()
-			n.apply(c)
+			n.apply(c...)
 			return nil
 		}}.Run(ctx)
 }
@@ -40,10 +40,10 @@ func (n *node) sweepAt(now stream.Time) {
 	defer cancel()
 	var mu sync.Mutex
 	n.Sweep(ctx, sweepEvery, func() time.Time { return time.UnixMilli(int64(now)) },
-		func(_ context.Context, c stream.Command) error {
+		func(_ context.Context, c ...stream.Command) error {
 			mu.Lock()
 			defer mu.Unlock()
-			n.apply(c)
+			n.apply(c...)
 			return nil
 		})
 }

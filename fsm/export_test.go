@@ -22,7 +22,17 @@ func (m *Machine) ApplyWithoutCommit(l *raft.Log) (batchBytes, copies int) {
 
 // SweepOnce runs one interval of Sweep.
 func (m *Machine) SweepOnce(ctx context.Context, now stream.Time, submit func(context.Context, stream.Command) error) error {
-	return errors.Join(m.sweep(ctx, now, submit), m.trimDue(ctx, now, submit))
+	return errors.Join(m.sweep(ctx, now, OneByOne(submit)), m.trimDue(ctx, now, OneByOne(submit)))
+}
+
+// OneByOne returns a Submit that passes each command to submit.
+func OneByOne(submit func(context.Context, stream.Command) error) Submit {
+	return func(ctx context.Context, commands ...stream.Command) (err error) {
+		for _, c := range commands {
+			err = errors.Join(err, submit(ctx, c))
+		}
+		return err
+	}
 }
 
 // ForgetProbes makes the next search begin without the results of earlier ones.

@@ -195,7 +195,7 @@ func (t *transaction) IndexAt(incarnation, pos uint64) (index stream.Index) {
 
 // advanceNumbering writes log entries while the numbering needs them. The cluster refuses the command
 // during an upgrade and with a full disk, which must not stop the sweep.
-func (m *Machine) advanceNumbering(ctx context.Context, submit func(context.Context, stream.Command) error) {
+func (m *Machine) advanceNumbering(ctx context.Context, submit Submit) {
 	for range sweepNumberings {
 		g := m.engine.Globals()
 		if g.Numbering.IsComplete || g.Usage.Count == 0 && g.Census.IsComplete() || g.LastAllocated == 0 ||

@@ -45,7 +45,7 @@ func (m *Machine) TrimLag(now time.Time) time.Duration {
 }
 
 // trimDue submits a Trim for each stream that is due at now.
-func (m *Machine) trimDue(ctx context.Context, now stream.Time, submit func(context.Context, stream.Command) error) error {
+func (m *Machine) trimDue(ctx context.Context, now stream.Time, submit Submit) error {
 	byTime := func(a, b storage.Due) int { return cmp.Compare(a.At, b.At) }
 	err := m.eachDuePage(storage.TrimIndex, now, trimWindow, func(due []storage.Due) error {
 		err := m.engine.SortByIncarnation(due)
@@ -67,11 +67,10 @@ func (m *Machine) trimDue(ctx context.Context, now stream.Time, submit func(cont
 }
 
 // trimStep trims some streams together, and then leaves the apply loop to the appends.
-func (m *Machine) trimStep(
-	ctx context.Context, due []storage.Due, share float64, submit func(context.Context, stream.Command) error,
-) error {
+func (m *Machine) trimStep(ctx context.Context, due []storage.Due, share float64, submit Submit) error {
 	began, spent, appends := m.trims.clock(), m.trims.spent.Load(), m.trims.appends.Load()
-	if err := submitAll(due, func(name stream.Name) error { return submit(ctx, stream.Trim{Name: name}) }); err != nil {
+	trims := commandsFor(due, func(name stream.Name) stream.Command { return stream.Trim{Name: name} })
+	if err := submit(ctx, trims...); err != nil {
 		return err
 	}
 	spent, appends = m.trims.spent.Load()-spent, m.trims.appends.Load()-appends

@@ -152,7 +152,7 @@ func startSlowTrims(t *testing.T, withAppends bool, overdue time.Duration) *slow
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		l.Sweep(t.Context(), sweepEvery, time.Now, l.submit)
+		l.Sweep(t.Context(), sweepEvery, time.Now, fsm.OneByOne(l.submit))
 	}()
 	t.Cleanup(func() { <-done })
 	time.Sleep(sweepEvery)

@@ -22,14 +22,14 @@ const (
 // restMax limits the pause of a task on an idle node.
 const restMax = time.Second
 
+// Submit writes commands to the log together, and returns when they have been applied.
+type Submit func(ctx context.Context, commands ...stream.Command) error
+
 // Sweep removes expired streams, data beyond the retention of a stream, ended blocks and idle temporary producers until
 // ctx ends. In each interval it submits Expire and Trim commands for the streams that are due. The rules check each
 // command again in the order of the log, so a stream that was renewed in the meantime remains. Only
 // the leader needs to run it.
-func (m *Machine) Sweep(
-	ctx context.Context, interval time.Duration, now func() time.Time,
-	submit func(context.Context, stream.Command) error,
-) {
+func (m *Machine) Sweep(ctx context.Context, interval time.Duration, now func() time.Time, submit Submit) {
 	run := func(warning string, pass sweepPass, indexes ...storage.TimeIndex) {
 		var before uint64 // the applied index at the previous pass
 		m.repeat(ctx, interval, warning, func() error {
@@ -51,7 +51,7 @@ func (m *Machine) Sweep(
 }
 
 // sweepPass submits the commands that are due at now.
-type sweepPass func(ctx context.Context, now stream.Time, submit func(context.Context, stream.Command) error) error
+type sweepPass func(ctx context.Context, now stream.Time, submit Submit) error
 
 // hasDue reports whether an entry of the indexes may be due at a time.
 func (m *Machine) hasDue(indexes []storage.TimeIndex, at stream.Time) bool {
@@ -96,9 +96,7 @@ func (m *Machine) repeat(ctx context.Context, interval time.Duration, warning st
 	}
 }
 
-func (m *Machine) sweep(
-	ctx context.Context, now stream.Time, submit func(context.Context, stream.Command) error,
-) error {
+func (m *Machine) sweep(ctx context.Context, now stream.Time, submit Submit) error {
 	if err := m.continueCensus(ctx, submit); err != nil {
 		return err
 	}
@@ -111,14 +109,16 @@ func (m *Machine) sweep(
 	g.Go(func() error { return m.sweepTemporaries(ctx, now, submit) })
 	g.Go(func() error { return m.sweepBlocks(ctx, now, submit) })
 	g.Go(func() error {
-		return m.eachDue(storage.ExpiryIndex, now, func(name stream.Name) error { return submit(ctx, stream.Expire{Name: name}) })
+		return m.submitDue(ctx, storage.ExpiryIndex, now, submit, func(name stream.Name) stream.Command { return stream.Expire{Name: name} })
 	})
 	return g.Wait()
 }
 
-// eachDue calls submit for all entries of an index up to now, sweepBatch at a time.
-func (m *Machine) eachDue(index storage.TimeIndex, now stream.Time, submit func(stream.Name) error) error {
-	return m.eachDuePage(index, now, sweepBatch, func(due []storage.Due) error { return submitAll(due, submit) })
+// submitDue submits a command for each entry of an index up to now, sweepBatch at a time.
+func (m *Machine) submitDue(
+	ctx context.Context, index storage.TimeIndex, now stream.Time, submit Submit, command func(stream.Name) stream.Command,
+) error {
+	return m.eachDuePage(index, now, sweepBatch, func(due []storage.Due) error { return submit(ctx, commandsFor(due, command)...) })
 }
 
 // eachDuePage passes the entries of an index up to now to fn, oldest first. fn may reorder them. Each page continues
@@ -136,18 +136,17 @@ func (m *Machine) eachDuePage(index storage.TimeIndex, now stream.Time, size int
 	}
 }
 
-// submitAll calls submit concurrently, so that the commands share log entries.
-func submitAll(due []storage.Due, submit func(stream.Name) error) error {
-	var step errgroup.Group
-	for _, d := range due {
-		step.Go(func() error { return submit(d.Name) })
+func commandsFor(due []storage.Due, command func(stream.Name) stream.Command) []stream.Command {
+	commands := make([]stream.Command, len(due))
+	for i, d := range due {
+		commands[i] = command(d.Name)
 	}
-	return step.Wait()
+	return commands
 }
 
 // continueCensus writes a log entry if the census needs one, because an idle cluster has none. Earlier
 // erases need the census to find their copies.
-func (m *Machine) continueCensus(ctx context.Context, submit func(context.Context, stream.Command) error) error {
+func (m *Machine) continueCensus(ctx context.Context, submit Submit) error {
 	census := m.engine.Globals().Census
 	if census.IsComplete() {
 		return nil
@@ -160,7 +159,7 @@ func (m *Machine) continueCensus(ctx context.Context, submit func(context.Contex
 }
 
 // continueErases removes the copies of erased data that no request waits for any more.
-func (m *Machine) continueErases(ctx context.Context, submit func(context.Context, stream.Command) error) error {
+func (m *Machine) continueErases(ctx context.Context, submit Submit) error {
 	for range sweepErases {
 		if _, pending, err := m.engine.Erasures(); err != nil || !pending {
 			return err

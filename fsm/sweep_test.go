@@ -74,7 +74,7 @@ func sweepingEvery(t *testing.T, interval time.Duration, test func(t *testing.T,
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			l.Sweep(ctx, interval, time.Now, l.submit)
+			l.Sweep(ctx, interval, time.Now, fsm.OneByOne(l.submit))
 		}()
 		test(t, l)
 		cancel()

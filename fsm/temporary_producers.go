@@ -119,7 +119,7 @@ func (t *transaction) dropProducers(s *cachedStream) {
 }
 
 // sweepTemporaries ends the current generation if it is due.
-func (m *Machine) sweepTemporaries(ctx context.Context, now stream.Time, submit func(context.Context, stream.Command) error) error {
+func (m *Machine) sweepTemporaries(ctx context.Context, now stream.Time, submit Submit) error {
 	g, err := m.engine.Generations()
 	if err != nil || !isDue(g, m.engine.Globals().ClockRepairs, now) {
 		return err
@@ -129,7 +129,7 @@ func (m *Machine) sweepTemporaries(ctx context.Context, now stream.Time, submit 
 
 // sweepHeldProducers removes the temporary producers that streams have stored while the cluster held a lower feature
 // level. No stream gets further ones, so it returns after one complete search. It first lets their retries end.
-func (m *Machine) sweepHeldProducers(ctx context.Context, submit func(context.Context, stream.Command) error) {
+func (m *Machine) sweepHeldProducers(ctx context.Context, submit Submit) {
 	for {
 		hasLevel := m.UsedLevel() >= stream.TemporaryProducersFeatureLevel
 		if tasks.Sleep(ctx, stream.TemporaryProducerLifetime) != nil {
@@ -146,7 +146,7 @@ func (m *Machine) sweepHeldProducers(ctx context.Context, submit func(context.Co
 	}
 }
 
-func (m *Machine) dropHeldProducers(ctx context.Context, submit func(context.Context, stream.Command) error) error {
+func (m *Machine) dropHeldProducers(ctx context.Context, submit Submit) error {
 	incarnations, err := m.engine.IncarnationsWithProducers(stream.TemporaryProducerPrefix)
 	if err != nil || len(incarnations) == 0 {
 		return err
@@ -174,9 +174,7 @@ func (m *Machine) dropHeldProducers(ctx context.Context, submit func(context.Con
 	return nil
 }
 
-func (m *Machine) dropProducersOf(
-	ctx context.Context, name stream.Name, incarnation uint64, submit func(context.Context, stream.Command) error,
-) error {
+func (m *Machine) dropProducersOf(ctx context.Context, name stream.Name, incarnation uint64, submit Submit) error {
 	var ids []string
 	err := m.EachProducer(incarnation, func(id string, _ stream.ProducerState) bool {
 		if stream.IsTemporaryProducer(id) {

@@ -182,8 +182,8 @@ func TestSweepCompletesTheCensusOfAnIdleCluster(t *testing.T) {
 	n.applyCounted(stream.OpenSession{})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	n.Sweep(ctx, time.Millisecond, time.Now, func(_ context.Context, c stream.Command) error {
-		if n.applyCounted(c); n.engine.Globals().Census.IsComplete() {
+	n.Sweep(ctx, time.Millisecond, time.Now, func(_ context.Context, c ...stream.Command) error {
+		if n.applyCounted(c...); n.engine.Globals().Census.IsComplete() {
 			cancel()
 		}
 		return nil

@@ -262,8 +262,10 @@ func expireStreams(n *testNode) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() {
-		n.log.Sweep(ctx, 100*time.Millisecond, n.now, func(_ context.Context, c stream.Command) error {
-			n.log.submit(c, n.now())
+		n.log.Sweep(ctx, 100*time.Millisecond, n.now, func(_ context.Context, commands ...stream.Command) error {
+			for _, c := range commands {
+				n.log.submit(c, n.now())
+			}
 			return nil
 		})
 	})

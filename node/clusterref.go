@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 
@@ -56,6 +57,16 @@ func (r *clusterRef) Submit(ctx context.Context, c stream.Command) (stream.Resul
 // propose is Submit without the result.
 func (r *clusterRef) propose(ctx context.Context, c stream.Command) error {
 	_, err := r.Submit(ctx, c)
+	return err
+}
+
+// proposeAll is propose for commands that share a log entry. It returns the first error.
+func (r *clusterRef) proposeAll(ctx context.Context, commands ...stream.Command) error {
+	n, err := r.wait(ctx)
+	if err != nil {
+		return err
+	}
+	n.SubmitAll(ctx, commands, func(_ int, _ stream.Result, failure error) { err = cmp.Or(err, failure) })
 	return err
 }
 

@@ -41,10 +41,10 @@ func (n local) Lead(ctx context.Context) {
 		return
 	}
 	var tasks sync.WaitGroup
-	tasks.Go(func() { n.Machine.Sweep(ctx, sweepInterval, n.agreedNow, n.clusterRef.propose) })
+	tasks.Go(func() { n.Machine.Sweep(ctx, sweepInterval, n.agreedNow, n.clusterRef.proposeAll) })
 	tasks.Go(func() { n.Machine.CompactStreams(ctx, n.cfg.Compaction, n.agreedNow, n.clusterRef.propose) })
 	tasks.Go(func() {
-		fsm.Rescheduler{Machine: n.Machine, Compaction: n.cfg.Compaction, Now: n.agreedNow, Submit: n.clusterRef.propose}.Run(ctx)
+		fsm.Rescheduler{Machine: n.Machine, Compaction: n.cfg.Compaction, Now: n.agreedNow, Submit: n.clusterRef.proposeAll}.Run(ctx)
 	})
 	tasks.Go(func() { n.Tier.Lead(ctx) })
 	// Leases need a monotonic clock, and cfg.Now can jump.
