@@ -72,7 +72,7 @@ type gcPacer struct {
 //
 // By default, a heap doubles between two collections, because their cost is assumed to grow with the live data. But most
 // data of a node are blocks and memtables of Pebble, which lie on the Go heap without cgo, and which have no pointers to
-// follow. Here, only the data with pointers doubles. docs/design/memory.md has the reasons.
+// follow. Here, the growth depends on the load and on the data with pointers. docs/design/memory.md has the reasons.
 //
 // Package embed does not call PaceGC, because the percentage belongs to the whole process.
 func PaceGC() (stop func()) {
