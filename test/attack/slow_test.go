@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,22 +19,53 @@ const (
 	// A phone transfers a piece in each interval, which is 40 KiB per second.
 	pieceBytes    = 4 << 10
 	pieceInterval = 100 * time.Millisecond
+	// standstillMin is half of the time after which a node takes an upload for stalled.
+	standstillMin = 500 * time.Millisecond
 )
 
-// newSmallTarget starts a node with the limits that it derives from a container of 256 MiB. It ends no reader for a timeout.
-func newSmallTarget(t *testing.T) *loadClient {
+// smallTarget is a client of a node with the limits that it derives from a container of 256 MiB.
+type smallTarget struct {
+	*loadClient
+	dropped atomic.Int64 // uploads that the node has aborted as stalled
+}
+
+// newSmallTarget starts the node, which ends no reader for a timeout.
+//
+// A node without free memory drops an upload that has not moved for a second. A busy machine can suspend the node or the
+// test for that long. So a dropped upload fails the test unless probes of the node show such a standstill.
+func newSmallTarget(t *testing.T) *smallTarget {
 	t.Helper()
 	harness.Parallel(t, harness.Busy)
 	harness.NeedLinux(t) // for the peak of the memory
 	s := newTarget(t, 1, "env", fmt.Sprint("GOMEMLIMIT=", smallContainerBytes*85/100),
 		"DS_TRANSPORT__CONNECTION__SLOW_READER_TIMEOUT=1h")
-	c := &loadClient{t: t, target: s, http: &http.Client{Timeout: patience, Transport: &http.Transport{}}}
+	c := &smallTarget{loadClient: &loadClient{t: t, target: s, http: &http.Client{Timeout: patience, Transport: &http.Transport{}}}}
 	t.Cleanup(c.http.CloseIdleConnections)
+	standstill := make(chan time.Duration)
+	go func() { standstill <- c.longestStandstill() }()
+	t.Cleanup(func() {
+		if longest, dropped := <-standstill, c.dropped.Load(); dropped > 0 && longest < standstillMin {
+			t.Errorf("the node has dropped %d uploads as stalled, although nothing stood still for more than %v", dropped, longest)
+		}
+	})
 	return c
 }
 
-// upload creates a stream in one attempt. length is -1 for a chunked body.
-func (c *loadClient) upload(key, name string, body io.Reader, length int) bool {
+// longestStandstill probes the node until the test ends, and returns the longest time between two responses.
+func (c *smallTarget) longestStandstill() (longest time.Duration) {
+	for ctx := c.t.Context(); ctx.Err() == nil; {
+		begin := time.Now()
+		pause(ctx, standstillMin/10)
+		if _, err := c.send("GET", "/healthz", ""); err != nil && ctx.Err() == nil {
+			c.t.Errorf("probe the node: %v", err)
+		}
+		longest = max(longest, time.Since(begin))
+	}
+	return longest
+}
+
+// upload creates a stream in one attempt. length is -1 for a chunked body. It reports whether the test can go on.
+func (c *smallTarget) upload(key, name string, body io.Reader, length int) bool {
 	r, err := http.NewRequestWithContext(c.t.Context(), "PUT", c.target.Nodes[0].URL()+loadPath(name), body)
 	if err != nil {
 		c.t.Error(err)
@@ -41,11 +73,18 @@ func (c *loadClient) upload(key, name string, body io.Reader, length int) bool {
 	}
 	r.Header, r.ContentLength = c.target.bearer(key), int64(length)
 	res, err := c.http.Do(r)
-	if err == nil {
-		res.Body.Close()
+	if err != nil {
+		c.t.Errorf("PUT %s: %v", name, err)
+		return false
 	}
-	if err != nil || res.StatusCode != http.StatusCreated {
-		c.t.Errorf("PUT %s: %v, %v", name, res, err)
+	defer res.Body.Close()
+	text, err := io.ReadAll(res.Body)
+	switch {
+	case res.StatusCode == http.StatusCreated:
+	case strings.Contains(string(text), `"cause":"STALLED"`):
+		c.dropped.Add(1)
+	default:
+		c.t.Errorf("PUT %s: %s: %s, %v", name, res.Status, text, err)
 		return false
 	}
 	return true
