@@ -135,7 +135,8 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
         return fetch(url, init)
       }
       const observer = collect(frameworks.Mastra(connect({ fetch: counted }), { leaseSeconds: 60 }).resume(runId))
-      await Promise.race([until("the observer", () => observer.values.length).catch(() => {}), observer.ended])
+      const hasValue = until("the observer", () => observer.values.length, 20_000)
+      await Promise.race([hasValue.catch(() => {}), observer.ended])
       isStored.resolve()
       isObserved.resolve()
       assert.deepEqual([await observer.ended, observer.values, await asker.ended], [undefined, ["a", "b"], undefined])

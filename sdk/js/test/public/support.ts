@@ -1,11 +1,11 @@
 import { setTimeout as sleep } from "node:timers/promises"
 import { readableOf } from "./streams.ts"
 
-/** Returns the first result of `check` that is truthy. To wait for the start of a process, pass `timeout`. */
+/** Returns the first result of `check` that is truthy. The limit only ends a hang, and comes before that of the suite. */
 export async function until<T>(
   what: string,
   check: () => T | Promise<T>,
-  limitMs = 20_000,
+  limitMs = timeout / 2,
 ): Promise<Exclude<T, false | undefined | null>> {
   for (const deadline = Date.now() + limitMs; Date.now() < deadline; await sleep(25)) {
     const result = await check()
