@@ -86,7 +86,7 @@ OWN_MOUNTS := unshare --mount --propagation private
 mutants: build ## check that the tests detect deliberate bugs (about 20 minutes)
 	@test/setup.sh
 	@test/quiet.sh $(GO) test -C test/mutants -exec "$$($(OWN_MOUNTS) true 2>/dev/null && echo $(OWN_MOUNTS))" \
-	  -timeout 60m -tags mutants -v -run '^TestMutants$$' $(FLAGS)
+	  -timeout 2h -tags mutants -v -run '^TestMutants$$' $(FLAGS)
 
 fuzz: ## run each fuzz test for FUZZTIME (5s)
 	@set -euo pipefail; \

@@ -176,7 +176,8 @@ func (r *runner) testsOf(pkg string) (string, error) {
 func (r *runner) compile(dir, pkg string, command ...string) (string, error) {
 	path := filepath.Join(dir, strings.ReplaceAll(pkg, "/", "-")+"."+command[0])
 	cmd := exec.Command("go", append(command, "-ldflags=-s -w", "-o", path, "./"+pkg)...)
-	cmd.Dir = r.top
+	// With fewer garbage collections, the compiler needs a quarter less CPU time.
+	cmd.Dir, cmd.Env = r.top, append(cmd.Environ(), "GOGC=400")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build %s: %w\n%s", pkg, err, out)
 	}
