@@ -4,7 +4,7 @@ import asyncio
 import inspect
 import json
 import time
-from collections.abc import AsyncGenerator, Iterable
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping
 from contextlib import aclosing
 from dataclasses import replace
 from typing import Any
@@ -350,7 +350,13 @@ class Answer(RunHooks[Any]):
 # Only a closure of the SDK shows that a handoff has no `on_handoff`. Any other form counts as having one.
 def _can_have_effect(handoff: Handoff[Any, Any]) -> bool:
     functions = [*filter(inspect.isfunction, getattr(handoff.on_invoke_handoff, "args", ()))]
-    return not any(inspect.getclosurevars(one).nonlocals.get("on_handoff", True) is None for one in functions)
+    # In version 0.32 of the SDK, it is in a second closure.
+    functions += filter(inspect.isfunction, [_nonlocals_of(one).get("invoke_callback") for one in functions])
+    return not any(_nonlocals_of(one).get("on_handoff", True) is None for one in functions)
+
+
+def _nonlocals_of(function: Callable[..., Any]) -> Mapping[str, Any]:
+    return inspect.getclosurevars(function).nonlocals
 
 
 def _items_of(run_items: Iterable[Any]) -> list[Json]:
