@@ -38,5 +38,6 @@ else
   # shellcheck disable=SC2086
   (cd sdk/js && npm install --package-lock-only --save-dev --save-exact --ignore-scripts --loglevel=error $newest >&2)
   changes sdk/js/package.json
-  sdk/js/test.sh "$@"
+  # As in Python, this test fails for each new version.
+  sdk/js/test.sh --test-skip-pattern='^the reference names the tested versions' "$@"
 fi
