@@ -83,7 +83,7 @@ newest: build ## test both packages with the newest versions of the frameworks (
 
 # In a new mount namespace, the disks of the tests disappear even if the run is killed.
 OWN_MOUNTS := unshare --mount --propagation private
-mutants: build ## check that the tests detect deliberate bugs (about 20 minutes)
+mutants: build ## check that the tests detect deliberate bugs (about 40 minutes)
 	@test/setup.sh
 	@test/quiet.sh $(GO) test -C test/mutants -exec "$$($(OWN_MOUNTS) true 2>/dev/null && echo $(OWN_MOUNTS))" \
 	  -timeout 2h -tags mutants -v -run '^TestMutants$$' $(FLAGS)

@@ -16,22 +16,23 @@ var incidentSeeds = flag.Uint64("incident-seeds", 1, "number of seeds for TestCo
 // The rules of the failure policy interact, so these scenes test them together, with the default settings.
 func TestConsumerIncidents(t *testing.T) {
 	for name, incident := range map[string]func(*simulation){
-		"database outage":            databaseOutage,
-		"rate limit":                 rateLimit,
-		"rate limit without a delay": rateLimitWithoutADelay,
-		"crash loop":                 crashLoop,
-		"endless crash loop":         endlessCrashLoop,
-		"kill during a backlog":      killDuringABacklog,
-		"kill before a long queue":   killBeforeALongQueue,
-		"two kills":                  twoKillsBeforeALongQueue,
-		"many bad streams":           manyBadStreams,
-		"failures after a deploy":    failuresBesideADeadWorker,
-		"CPU-bound handlers":         cpuBoundHandlers,
-		"failures beside a long job": failuresBesideALongJob,
-		"worker that fails at once":  func(m *simulation) { brokenWorker(m, simTick, 100) },
-		"worker that fails slowly":   func(m *simulation) { brokenWorker(m, 10*time.Second, 100) },
-		"worker that fails one job":  func(m *simulation) { brokenWorker(m, simTick, 1) },
-		"bad message":                badMessageBesideFullWorkers,
+		"database outage":               databaseOutage,
+		"rate limit":                    rateLimit,
+		"rate limit without a delay":    rateLimitWithoutADelay,
+		"crash loop":                    crashLoop,
+		"endless crash loop":            endlessCrashLoop,
+		"kill during a backlog":         killDuringABacklog,
+		"kill before a long queue":      killBeforeALongQueue,
+		"two kills":                     twoKillsBeforeALongQueue,
+		"many bad streams":              manyBadStreams,
+		"failures after a deploy":       failuresBesideADeadWorker,
+		"CPU-bound handlers":            cpuBoundHandlers,
+		"failures beside a long job":    failuresBesideALongJob,
+		"worker that fails at once":     func(m *simulation) { brokenWorker(m, simTick, 100) },
+		"worker that fails slowly":      func(m *simulation) { brokenWorker(m, 10*time.Second, 100) },
+		"worker that fails one job":     func(m *simulation) { brokenWorker(m, simTick, 1) },
+		"worker that always asks first": brokenWorkerBesidePollers,
+		"bad message":                   badMessageBesideFullWorkers,
 	} {
 		for variant := range 4 * *incidentSeeds {
 			workers, isExclusive, seed := 1+2*int(variant&1), variant&2 != 0, variant/4
@@ -242,6 +243,14 @@ func brokenWorker(m *simulation, takes time.Duration, jobs int) {
 	if failures > 3+jobs/2 {
 		m.Fatalf("the broken worker has used up %d attempts", failures)
 	}
+}
+
+// Only the broken worker waits for work, so it would win each race for the one job.
+func brokenWorkerBesidePollers(m *simulation) {
+	for _, w := range m.workers[1:] {
+		w.polls = true
+	}
+	brokenWorker(m, simTick, 1)
 }
 
 func badMessageBesideFullWorkers(m *simulation) {

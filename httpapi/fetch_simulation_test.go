@@ -56,6 +56,7 @@ type simCall struct {
 type simWorker struct {
 	id, kills, seq int
 	isBroken       bool
+	polls          bool // Its requests do not wait.
 	restartsAt     time.Duration
 	batches        []*simBatch
 	finalAcks      []string
@@ -174,6 +175,9 @@ func (m *simulation) send(w *simWorker) {
 	list, wait := w.finalAcks, 20_000
 	for _, b := range w.batches {
 		list, wait = append(list, b.keptAt(b.Index)), 5000
+	}
+	if w.polls {
+		wait = 0
 	}
 	w.seq++
 	body := fmt.Sprintf(`{"worker":"%d/%d","seq":%d,"exclusive":%t,"max_streams":%d,"max_messages":100,"wait_ms":%d,%s}`,

@@ -113,7 +113,7 @@ var policyMutants = []mutant{
 		name:   "one job stays with a broken worker",
 		breaks: "a healthy worker never gets the message",
 		edits:  []edit{{"stream/subs/streak.go", "|| k.Failures >= failuresMax &&", "|| false && k.Failures >= failuresMax &&"}},
-		caught: []catcher{inIncident("worker_that_fails_one_job")},
+		caught: []catcher{inIncident("worker_that_always_asks_first")},
 	},
 	{
 		name:   "retries count against the worker",

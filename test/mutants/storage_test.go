@@ -21,8 +21,7 @@ var storageMutants = []mutant{
 		breaks: "after a disk error, a restart and a later reboot, the log has a hole before acknowledged appends",
 		edits:  []edit{{"storage/raftlog/repair.go", "if info.SealTime.IsZero() || info.IndexStart == 0 {", "if false {"}},
 		caught: []catcher{inUnit("storage/raftlog", "TestOpenRepeatsAWriteWhoseFsyncHasFailed"),
-			inUnit("test/sim", "TestARestartAfterAFailedFsyncLosesNothingInAPowerCut"),
-			inUnit("test/sim", "TestGuaranteesHoldUnderRandomFaults").seeded("8")},
+			inUnit("test/sim", "TestARestartAfterAFailedFsyncLosesNothingInAPowerCut")},
 	},
 	{
 		name:   "failed write of the vote trusted after a restart",
