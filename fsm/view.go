@@ -64,10 +64,13 @@ func (t *transaction) Prefix(incarnation, pos, count uint64) stream.StoredAppend
 		return prefix
 	}
 	t.readStored(incarnation, pos, func(r *stream.Record) {
-		if a, _ = r.PrefixAt(pos, count); r.IsArchived() {
+		if a, ok = r.PrefixAt(pos, count); !ok {
+			must(fmt.Errorf("%w: message lengths at %d of incarnation %d", storage.ErrCorrupt, pos, incarnation))
+		}
+		if r.IsArchived() {
 			return
 		}
-		if longer, _ := r.PrefixAt(pos, 2*count); len(longer.Data) <= 4*len(a.Data) {
+		if longer, ok := r.PrefixAt(pos, 2*count); ok && len(longer.Data) <= 4*len(a.Data) {
 			a = longer
 		}
 		a.Data = bytes.Clone(a.Data)

@@ -272,7 +272,7 @@ func (r *Record) AppendsFrom(pos uint64) (appends []StoredAppend) {
 }
 
 // PrefixAt returns at most count messages of the append that begins at pos, or at most count bytes if
-// it has no messages.
+// it has no messages. ok is false if there is no such append, or if its messages are longer than its data.
 func (r *Record) PrefixAt(pos, count uint64) (a StoredAppend, ok bool) {
 	bounds, table, ok := r.find(pos)
 	n := min(bounds.End-bounds.Start, count)
@@ -281,6 +281,9 @@ func (r *Record) PrefixAt(pos, count uint64) (a StoredAppend, ok bool) {
 	}
 	for d := (decoder{b: table}); len(d.b) > 0 && uint64(len(a.Messages)) < count; {
 		length := d.uvarint()
+		if length > bounds.End-bounds.Start-n {
+			return StoredAppend{}, false
+		}
 		n, a.Messages = n+length, append(a.Messages, uint32(length))
 	}
 	if a.At = bounds.At; ok && !r.IsArchived() {

@@ -131,6 +131,8 @@ func FuzzParseRecord(f *testing.F) {
 		StoredAppend{Data: []byte("1,"), Messages: []uint32{2}, At: 5},
 		StoredAppend{Data: []byte("22,"), Messages: []uint32{3}, At: 6}))
 	f.Add([]byte{recordVersion, 2, 0, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1, 0, 0, 4, 0, 0, 'a', 'b', 'c'})
+	f.Add(encodeRecord(StoredAppend{Data: []byte("1,"), Messages: []uint32{200}}))
+	f.Add([]byte{archivedRecordVersion, 1, 0, 3, 0, 0})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := ParseRecord(100, b)
 		if err != nil {
@@ -145,7 +147,9 @@ func FuzzParseRecord(f *testing.F) {
 			r.PrefixAt(from, math.MaxUint64)
 			r.IsAppendEnd(to)
 			r.ChunkEnd(from, 10)
-			r.Slice(from, to)
+			if !r.IsArchived() {
+				r.Slice(from, to)
+			}
 			return true
 		})
 		if end != r.End() {

@@ -361,7 +361,7 @@ func DecodeLink(b []byte) (Link, error) {
 		}
 		*field, rest = n, rest[size:]
 	}
-	if len(rest) > 0 || hold > uint64(Waiting) {
+	if len(rest) > 0 || hold > uint64(Waiting) || b[1]&linkHasRank != 0 && l.Rank == 0 {
 		return Link{}, errMalformed
 	}
 	l.Hold, l.At, l.SawClose, l.Trimmed = Hold(hold), stream.Time(at), b[1]&linkSawClose != 0, b[1]&linkTrimmed != 0

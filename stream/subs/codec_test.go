@@ -254,6 +254,7 @@ func FuzzDecodeCommand(f *testing.F) {
 
 func FuzzDecodeLink(f *testing.F) {
 	f.Add(AppendLink(nil, Link{Explicit: true, Acked: stream.Offset{Incarnation: 300, Pos: 5}}))
+	f.Add([]byte{linkVersion, linkHasRank, 1, 1, 0, 7, 7}) // a round and a goal without a rank
 	f.Fuzz(func(t *testing.T, b []byte) {
 		l, err := DecodeLink(b)
 		if err != nil {
