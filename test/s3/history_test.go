@@ -58,7 +58,7 @@ func TestLongHistory(t *testing.T) {
 
 	if tiers.Includes(tiers.Soak) {
 		c.logCatchUp(fourth, large)
-		c.checkCatchUpOverALink(large)
+		c.logCatchUpOverALink(large)
 		t.Logf("join: %v, full copy: %v, ratio %.2f", joined, fullCopy, joined.Seconds()/fullCopy.Seconds())
 	}
 	c.checkIntact(local)
