@@ -20,7 +20,7 @@ import (
 // introduction is the text before the tables. ´ stands for a backquote.
 const introduction = `# Benchmarks
 
-This page reports throughput, latency and resource usage. ´make bench´ regenerates it, and
+This page reports throughput, latency and resource usage. ´make bench´ regenerates all but the long runs, and
 ´make bench SECTIONS=Consumers´ regenerates one section, so each section says when and where it ran. Do not
 compare figures across machines; [measure your own](guides/capacity.md#measure-your-cluster) instead.
 ´make bench BASELINE=COMMIT´ compares two Mainstem versions.
