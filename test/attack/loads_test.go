@@ -203,6 +203,10 @@ func (c *loadClient) send(method, path, body string, headers ...string) (harness
 		return harness.Answer{}, err
 	}
 	r.Header = h
+	return c.do(r)
+}
+
+func (c *loadClient) do(r *http.Request) (harness.Answer, error) {
 	res, err := c.http.Do(r)
 	if err != nil {
 		return harness.Answer{}, err

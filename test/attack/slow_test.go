@@ -20,7 +20,8 @@ const (
 	pieceBytes    = 4 << 10
 	pieceInterval = 100 * time.Millisecond
 	// standstillMin is half of the time after which a node takes an upload for stalled.
-	standstillMin = 500 * time.Millisecond
+	standstillMin     = 500 * time.Millisecond
+	uploadAttemptsMax = 5
 )
 
 // smallTarget is a client of a node with the limits that it derives from a container of 256 MiB.
@@ -41,53 +42,48 @@ func newSmallTarget(t *testing.T) *smallTarget {
 		"DS_TRANSPORT__CONNECTION__SLOW_READER_TIMEOUT=1h")
 	c := &smallTarget{loadClient: &loadClient{t: t, target: s, http: &http.Client{Timeout: patience, Transport: &http.Transport{}}}}
 	t.Cleanup(c.http.CloseIdleConnections)
-	standstill := make(chan time.Duration)
-	go func() { standstill <- c.longestStandstill() }()
+	var gap harness.Gap
+	var probes sync.WaitGroup
+	gap.Start()
+	probes.Go(func() { c.probe(&gap) })
 	t.Cleanup(func() {
-		if longest, dropped := <-standstill, c.dropped.Load(); dropped > 0 && longest < standstillMin {
+		probes.Wait()
+		if longest, dropped := gap.Longest(), c.dropped.Load(); dropped > 0 && longest < standstillMin {
 			t.Errorf("the node has dropped %d uploads as stalled, although nothing stood still for more than %v", dropped, longest)
 		}
 	})
 	return c
 }
 
-// longestStandstill probes the node until the test ends, and returns the longest time between two responses.
-func (c *smallTarget) longestStandstill() (longest time.Duration) {
-	for ctx := c.t.Context(); ctx.Err() == nil; {
-		begin := time.Now()
+// probe sends requests until the test ends, and ticks after each of them.
+func (c *smallTarget) probe(gap *harness.Gap) {
+	for ctx := c.t.Context(); ctx.Err() == nil; gap.Tick() {
 		pause(ctx, standstillMin/10)
 		if _, err := c.send("GET", "/healthz", ""); err != nil && ctx.Err() == nil {
 			c.t.Errorf("probe the node: %v", err)
 		}
-		longest = max(longest, time.Since(begin))
 	}
-	return longest
 }
 
-// upload creates a stream in one attempt. length is -1 for a chunked body. It reports whether the test can go on.
-func (c *smallTarget) upload(key, name string, body io.Reader, length int) bool {
-	r, err := http.NewRequestWithContext(c.t.Context(), "PUT", c.target.Nodes[0].URL()+loadPath(name), body)
-	if err != nil {
-		c.t.Error(err)
-		return false
-	}
-	r.Header, r.ContentLength = c.target.bearer(key), int64(length)
-	res, err := c.http.Do(r)
-	if err != nil {
-		c.t.Errorf("PUT %s: %v", name, err)
-		return false
-	}
-	defer res.Body.Close()
-	text, err := io.ReadAll(res.Body)
-	switch {
-	case res.StatusCode == http.StatusCreated:
-	case strings.Contains(string(text), `"cause":"STALLED"`):
+// upload creates a stream, and tries again only if the node has dropped the body as stalled. length is -1 for a chunked body.
+func (c *smallTarget) upload(key, name string, body func() io.Reader, length int) bool {
+	for attempt := 1; ; attempt++ {
+		r, err := http.NewRequestWithContext(c.t.Context(), "PUT", c.target.Nodes[0].URL()+loadPath(name), body())
+		if err != nil {
+			c.t.Error(err)
+			return false
+		}
+		r.Header, r.ContentLength = c.target.bearer(key), int64(length)
+		a, err := c.do(r)
+		if err == nil && a.Status == http.StatusCreated {
+			return true
+		}
+		if attempt == uploadAttemptsMax || !strings.Contains(string(a.Body), `"cause":"STALLED"`) {
+			c.t.Errorf("PUT %s: %s, %v", name, a, err)
+			return false
+		}
 		c.dropped.Add(1)
-	default:
-		c.t.Errorf("PUT %s: %s: %s, %v", name, res.Status, text, err)
-		return false
 	}
-	return true
 }
 
 // slowReader has the speed of a phone until ctx ends. It calls begun after 64 KiB.
@@ -111,7 +107,7 @@ func (r *slowReader) Read(p []byte) (int, error) {
 func TestASmallNodeStores200LargeAppendsOfOneClient(t *testing.T) {
 	c, data := newSmallTarget(t), noise(1<<20)
 	c.each(200, 200, func(i int) bool {
-		return c.upload("loader", fmt.Sprint(i), strings.NewReader(data), []int{len(data), -1}[i%2])
+		return c.upload("loader", fmt.Sprint(i), func() io.Reader { return strings.NewReader(data) }, []int{len(data), -1}[i%2])
 	})
 	if peak := checkPeak(t, c.target.Nodes[0]); peak > smallContainerBytes {
 		t.Errorf("the node has used %d MiB", peak>>20)
@@ -128,14 +124,15 @@ func TestSlowUploadsKeepNoFastOneWaiting(t *testing.T) {
 	for i, key := range []string{"loader", "loader", "loader", "operator", "operator"} {
 		begun.Add(1)
 		slow.Go(func() {
-			body := &slowReader{ctx: slowTime, from: strings.NewReader(data), begun: sync.OnceFunc(begun.Done)}
-			defer body.begun()
+			markBegun := sync.OnceFunc(begun.Done)
+			defer markBegun()
+			body := func() io.Reader { return &slowReader{ctx: slowTime, from: strings.NewReader(data), begun: markBegun} }
 			c.upload(key, fmt.Sprint("slow", i), body, []int{len(data), -1}[i%2])
 		})
 	}
 	begun.Wait()
 	for _, length := range []int{2 << 20, -1} {
-		c.upload("loader", fmt.Sprint("fast", length), strings.NewReader(data[:2<<20]), length)
+		c.upload("loader", fmt.Sprint("fast", length), func() io.Reader { return strings.NewReader(data[:2<<20]) }, length)
 	}
 }
 
