@@ -1,3 +1,4 @@
+// @tier release
 // The class behind useSharedChat.
 import assert from "node:assert/strict"
 import { randomBytes } from "node:crypto"
