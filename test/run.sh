@@ -31,7 +31,7 @@ ci() {
   lane 0 js chart monitor
   lane 0 python
   end_to_end
-  lane 0 bench
+  lane 0 race bench
   lane 3 check-js check-python # These use one core, so they must not finish last.
 }
 

@@ -47,9 +47,15 @@ case $suite in
   race)
     if [ "$TIER" = soak ]; then # all that a plain go test runs
       race "" ./... "$@"
-    else # the packages that start goroutines or synchronise them
+    elif [ "$TIER" = release ]; then # the packages that start goroutines or synchronise them
       race quick ./test/public $(grep -rlE --include='*.go' --exclude='*_test.go' --exclude-dir={test,testdata,node_modules} \
         '^[[:space:]]+go |\.Go\b|"sync(/atomic)?"' . | xargs -n 1 dirname | sort -u) "$@"
+    else # The detector slows Raft tenfold, and Pebble more. So this sample has concurrent readers, and no long scenarios.
+      race quick ./fsm ./httpapi -run 'SSE|Live|Poll|FanOut|Consume|Watch|During|Applied|Stale|CacheNever' \
+        -skip 'MissesNoChange|TrimDuring' "$@"
+      race quick ./cluster/consensus \
+        -skip 'Slow|Disk|Load|ReplacedLeader|WritesFail|Idle|Large|Damaged|MemberReturns|CannotCommit' "$@"
+      race quick ./httpapi/live ./client ./test/public "$@"
     fi
     ;;
   conformance) folder clients -run ^TestConformance "$@" ;;

@@ -16,7 +16,6 @@ var libraryForm = regexp.MustCompile(`from "@mainstem/sdk|\n\$ python |\.\./main
 
 // TestPreviousManual runs the samples of the previous release's manual with today's program and libraries.
 func TestPreviousManual(t *testing.T) {
-	tiers.Require(t, tiers.Release)
 	source := previousSource(t)
 	runPreviousPages(t, source, pagesIn(t, source), steps, libraries{source: harness.Root(t)})
 }

@@ -1,4 +1,3 @@
-// @tier release
 // Runs sdk/chat-scenarios.json, which the Python package runs too. sdk/chat-scenarios.md describes its fields.
 import assert from "node:assert/strict"
 import { describe, it, type TestContext } from "node:test"

@@ -1,4 +1,3 @@
-// @tier release
 // The class behind useSharedChat.
 import assert from "node:assert/strict"
 import { randomBytes } from "node:crypto"

@@ -29,7 +29,6 @@ def unfinished(text: str, *rest: object) -> list[object]:
     return [*say(text)[:2], *(rest or [asyncio.Event()])]
 
 
-@pytest.mark.tier("release")
 @pytest.mark.parametrize("title", SCENARIOS)
 async def test_scenario(client: Mainstem, title: str) -> None:
     scenario = SCENARIOS[title]
