@@ -5,12 +5,14 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"mainstem/embed"
@@ -164,26 +166,53 @@ func TestAnOriginThatMatchesNothingGetsAWarning(t *testing.T) {
 	}
 }
 
+// pipeListener accepts connections in memory, so a server can run in virtual time.
+type pipeListener chan net.Conn
+
+func (l pipeListener) Accept() (net.Conn, error) {
+	if conn, ok := <-l; ok {
+		return conn, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (l pipeListener) Close() error { close(l); return nil }
+func (pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
+
+func (l pipeListener) dial(context.Context, string, string) (net.Conn, error) {
+	near, far := net.Pipe()
+	l <- far
+	return near, nil
+}
+
+// In real time, a busy machine could reach the host's timeouts before the request reaches the node.
 func TestLiveReadsOutlastTheTimeoutsOfTheHost(t *testing.T) {
 	const timeout = 200 * time.Millisecond
-	n := open(t, embed.Config{InMemory: true, HTTP: httpapi.Config{LongPollTimeout: 3 * timeout, SSEReconnectInterval: 3 * timeout}})
-	ask(t, n, http.MethodPut, "/v1/stream/s", "", http.StatusCreated)
+	config := embed.Config{InMemory: true, HTTP: httpapi.Config{LongPollTimeout: 3 * timeout, SSEReconnectInterval: 3 * timeout}}
 	for name, isHTTP2 := range map[string]bool{"HTTP/1": false, "HTTP/2": true} {
 		for live, want := range map[string]int{"long-poll": http.StatusNoContent, "sse": http.StatusOK} {
 			t.Run(name+"/"+live, func(t *testing.T) {
-				t.Parallel()
-				server := httptest.NewUnstartedServer(n)
-				server.EnableHTTP2, server.Config.ReadTimeout, server.Config.WriteTimeout = isHTTP2, timeout, timeout
-				server.StartTLS()
-				defer server.Close()
-				res, err := server.Client().Get(server.URL + "/v1/stream/s?offset=now&live=" + live)
-				if err != nil {
-					t.Fatal(err)
-				}
-				defer res.Body.Close()
-				if _, err := io.ReadAll(res.Body); err != nil || res.StatusCode != want {
-					t.Fatalf("got %d and %v, want %d", res.StatusCode, err, want)
-				}
+				synctest.Test(t, func(t *testing.T) {
+					n := open(t, config)
+					ask(t, n, http.MethodPut, "/v1/stream/s", "", http.StatusCreated)
+					var protocols http.Protocols
+					protocols.SetHTTP1(!isHTTP2)
+					protocols.SetUnencryptedHTTP2(isHTTP2)
+					listener := make(pipeListener)
+					server := &http.Server{Handler: n, Protocols: &protocols, ReadTimeout: timeout, WriteTimeout: timeout}
+					go server.Serve(listener)
+					defer server.Close()
+
+					client := http.Client{Transport: &http.Transport{Protocols: &protocols, DialContext: listener.dial}}
+					res, err := client.Get("http://localhost/v1/stream/s?offset=now&live=" + live)
+					if err != nil {
+						t.Fatal(err)
+					}
+					defer res.Body.Close()
+					if _, err := io.ReadAll(res.Body); err != nil || res.StatusCode != want {
+						t.Fatalf("got %d and %v, want %d", res.StatusCode, err, want)
+					}
+				})
 			})
 		}
 	}
