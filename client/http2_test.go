@@ -9,21 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mainstem/internal/pipenet"
 	"mainstem/internal/tasks"
 )
-
-// pipeListener accepts the ends of pipes that are sent to it.
-type pipeListener chan net.Conn
-
-func (l pipeListener) Accept() (net.Conn, error) {
-	if conn, ok := <-l; ok {
-		return conn, nil
-	}
-	return nil, net.ErrClosed
-}
-
-func (l pipeListener) Close() error { close(l); return nil }
-func (pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 // lossyConn drops all that it is given once isDead is set.
 type lossyConn struct {
@@ -44,7 +32,7 @@ func TestALiveReadLeavesADeadHTTP2Connection(t *testing.T) {
 		var protocols http.Protocols
 		protocols.SetUnencryptedHTTP2(true)
 		var isDead atomic.Bool
-		listener := make(pipeListener)
+		listener := pipenet.Listen()
 		server := &http.Server{Protocols: &protocols, ReadHeaderTimeout: time.Hour}
 		server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Stream-Next-Offset", "1")
@@ -72,7 +60,7 @@ func TestALiveReadLeavesADeadHTTP2Connection(t *testing.T) {
 			if !isDead.Load() {
 				far = lossyConn{far, &isDead}
 			}
-			listener <- far
+			listener.Offer(far)
 			return near, nil
 		}
 		start := time.Now()

@@ -18,25 +18,8 @@ import (
 	"time"
 
 	"mainstem/httpapi/body"
+	"mainstem/internal/pipenet"
 )
-
-// pipes is a listener whose connections are pipes within the process, so that tests can use virtual
-// time.
-type pipes struct {
-	conns  chan net.Conn
-	closed chan struct{}
-}
-
-func (p pipes) Accept() (net.Conn, error) {
-	select {
-	case c := <-p.conns:
-		return c, nil
-	case <-p.closed:
-		return nil, net.ErrClosed
-	}
-}
-func (p pipes) Close() error   { close(p.closed); return nil }
-func (p pipes) Addr() net.Addr { return &net.TCPAddr{} }
 
 // pipeConn is a pipe with the address of a client.
 type pipeConn struct {
@@ -51,7 +34,7 @@ func (p pipeConn) RemoteAddr() net.Addr { return p.addr }
 func serveInVirtualTime(t *testing.T, h http.Handler, f func(t *testing.T, dial func() net.Conn)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		p := pipes{conns: make(chan net.Conn), closed: make(chan struct{})}
+		p := pipenet.Listen()
 		server := &http.Server{Handler: h, ErrorLog: log.New(io.Discard, "", 0)}
 		go server.Serve(p)            //nolint:errcheck // It returns when the test closes the server.
 		defer time.Sleep(time.Second) // net/http waits before it closes some connections
@@ -60,7 +43,7 @@ func serveInVirtualTime(t *testing.T, h http.Handler, f func(t *testing.T, dial 
 		f(t, func() net.Conn {
 			client, conn := net.Pipe()
 			clients++
-			p.conns <- pipeConn{conn, &net.TCPAddr{IP: net.IPv4(198, 51, 100, byte(clients)), Port: 1}}
+			p.Offer(pipeConn{conn, &net.TCPAddr{IP: net.IPv4(198, 51, 100, byte(clients)), Port: 1}})
 			return client
 		})
 	})

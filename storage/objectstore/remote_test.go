@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -21,6 +20,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mainstem/internal/pipenet"
 	"mainstem/storage/objectstore/coldstorage"
 )
 
@@ -41,30 +41,12 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// pipeListener accepts connections in memory, on which synctest can wait.
-type pipeListener chan net.Conn
-
-func (l pipeListener) Accept() (net.Conn, error) {
-	if c, ok := <-l; ok {
-		return c, nil
-	}
-	return nil, net.ErrClosed
-}
-
-func (l pipeListener) Close() error   { close(l); return nil }
-func (l pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
-
 // serveInMemory returns a transport that sends the requests for all hosts and schemes to a handler.
 func serveInMemory(t *testing.T, handle http.HandlerFunc) http.RoundTripper {
-	listener, server := make(pipeListener), &http.Server{Handler: handle}
+	listener, server := pipenet.Listen(), &http.Server{Handler: handle}
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = server.Serve(listener) })
-	dial := func(context.Context, string, string) (net.Conn, error) {
-		near, far := net.Pipe()
-		listener <- far
-		return near, nil
-	}
-	transport := &http.Transport{DialContext: dial, DialTLSContext: dial, DisableCompression: true}
+	transport := &http.Transport{DialContext: listener.Dial, DialTLSContext: listener.Dial, DisableCompression: true}
 	t.Cleanup(func() {
 		transport.CloseIdleConnections()
 		server.Close()

@@ -5,7 +5,6 @@ import (
 	"context"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -17,6 +16,7 @@ import (
 
 	"mainstem/embed"
 	"mainstem/httpapi"
+	"mainstem/internal/pipenet"
 )
 
 func open(t *testing.T, cfg embed.Config) *embed.Node {
@@ -166,25 +166,6 @@ func TestAnOriginThatMatchesNothingGetsAWarning(t *testing.T) {
 	}
 }
 
-// pipeListener accepts connections in memory, so a server can run in virtual time.
-type pipeListener chan net.Conn
-
-func (l pipeListener) Accept() (net.Conn, error) {
-	if conn, ok := <-l; ok {
-		return conn, nil
-	}
-	return nil, net.ErrClosed
-}
-
-func (l pipeListener) Close() error { close(l); return nil }
-func (pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
-
-func (l pipeListener) dial(context.Context, string, string) (net.Conn, error) {
-	near, far := net.Pipe()
-	l <- far
-	return near, nil
-}
-
 // In real time, a busy machine could reach the host's timeouts before the request reaches the node.
 func TestLiveReadsOutlastTheTimeoutsOfTheHost(t *testing.T) {
 	const timeout = 200 * time.Millisecond
@@ -195,16 +176,13 @@ func TestLiveReadsOutlastTheTimeoutsOfTheHost(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					n := open(t, config)
 					ask(t, n, http.MethodPut, "/v1/stream/s", "", http.StatusCreated)
-					var protocols http.Protocols
-					protocols.SetHTTP1(!isHTTP2)
-					protocols.SetUnencryptedHTTP2(isHTTP2)
-					listener := make(pipeListener)
-					server := &http.Server{Handler: n, Protocols: &protocols, ReadTimeout: timeout, WriteTimeout: timeout}
-					go server.Serve(listener)
+					listener := pipenet.Listen()
+					server := &httptest.Server{Listener: listener, EnableHTTP2: isHTTP2,
+						Config: &http.Server{Handler: n, ReadTimeout: timeout, WriteTimeout: timeout}}
+					server.StartTLS()
 					defer server.Close()
-
-					client := http.Client{Transport: &http.Transport{Protocols: &protocols, DialContext: listener.dial}}
-					res, err := client.Get("http://localhost/v1/stream/s?offset=now&live=" + live)
+					server.Client().Transport.(*http.Transport).DialContext = listener.Dial
+					res, err := server.Client().Get(server.URL + "/v1/stream/s?offset=now&live=" + live)
 					if err != nil {
 						t.Fatal(err)
 					}
