@@ -54,12 +54,17 @@ func (d *drainer) run(ctx context.Context) (others bool) {
 		others = d.waitUntilDispensable(ctx, since) // A voter can have failed meanwhile.
 	}
 	d.departure.decide()
-	if others {
-		if err := d.transfer.stepDown(context.WithoutCancel(ctx)); err != nil {
-			d.log.Warn("leadership not transferred", "err", err)
-		}
+	if !others {
+		return false
 	}
-	return others
+	if err := d.transfer.stepDown(context.WithoutCancel(ctx)); err != nil {
+		// The others can have begun to stop after their promises. Then no node needs a leader.
+		if now := d.checkDispensable(ctx, since, countPlannedVoters(d.group.Members())); now.canStop && !now.others {
+			return false
+		}
+		d.log.Warn("leadership not transferred", "err", err)
+	}
+	return true
 }
 
 // finishSnapshots waits while this node sends a snapshot, because another sender would have to start over. It reports

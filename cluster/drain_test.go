@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -100,6 +101,38 @@ func TestAllNodesCanDrainTogether(t *testing.T) {
 					}
 				}
 			})
+		})
+	}
+}
+
+// The leader gets its signal first. The others promise to stay, but stop before it can transfer the leadership.
+func TestALeaderThatStopsFirstDoesNotWarnIfAllStop(t *testing.T) {
+	// No signal coincides with a message, because reports with the same time have no order.
+	for later := time.Millisecond; later < 100*time.Millisecond; later += 10 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			var log warnings
+			o := options()
+			o.Log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+			c := clustertest.Of(t, 3, o)
+			leader, ids := c.WaitLeader().ID, c.IDs()
+			for _, id := range ids {
+				c.Net.SetQuality(id, leader, clustertest.Quality{Delay: 20 * time.Millisecond})
+			}
+			var all sync.WaitGroup
+			for _, id := range ids {
+				m := c.Node(id)
+				all.Go(func() {
+					if id != leader {
+						time.Sleep(later)
+					}
+					m.Drain(t.Context())
+					c.Net.Kill(id)
+				})
+			}
+			all.Wait()
+			if log.count("leadership not transferred") > 0 {
+				t.Errorf("the others stop %v later:\n%s", later, log.String())
+			}
 		})
 	}
 }
