@@ -148,7 +148,7 @@ func (g *Group) watchKnownLeader(ctx context.Context, r *instance) {
 	pause := backoff.Policy{Min: leaderPollInterval, Max: leaderPollIntervalMax}
 	for idlePolls := 0; ; {
 		g.updateKnownLeader(r)
-		g.node.refreshSingle()
+		g.node.checkMembers()
 		leader := g.leader.get()
 		if leader.ID == "" {
 			idlePolls = 0

@@ -119,7 +119,7 @@ func (g *Group) changeMembers(change func(*instance) raft.Future) error {
 	defer cancel()
 	err := await(ctx, func() raft.Future {
 		defer g.hasOpenChange.Store(false)
-		defer g.node.refreshSingle()
+		defer g.node.checkMembers()
 		future := change(r)
 		g.changing.Leave()
 		_ = future.Error() // The future keeps the error for await.

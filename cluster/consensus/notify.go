@@ -65,8 +65,7 @@ func (c *commitNotifier) notify(ctx context.Context, n commitNotification) {
 		return
 	}
 	c.newest = n
-	servers := c.node.servers()
-	for _, s := range servers {
+	for _, s := range c.node.checkedServers() {
 		needs := time.Since(c.reads[s.ID]) < reportLife || c.reports.mayHaveReaders(string(s.ID))
 		if needs && string(s.ID) != c.node.cfg.NodeID {
 			c.wake(ctx, s.ID)

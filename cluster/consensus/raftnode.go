@@ -34,9 +34,10 @@ type raftNode struct {
 	// readyTerm is the term in which this node is the leader and has applied all entries of earlier
 	// leaders; 0 if there is none.
 	readyTerm atomic.Uint64
-	// single is true if this node was the only voter at the last check. Raft copies its
-	// configuration for each caller, so frequent callers use this field.
-	single atomic.Bool
+	// Raft copies its configuration for each caller, so frequent callers use what the last call of
+	// checkMembers found.
+	single  atomic.Bool // this node was the only voter
+	checked atomic.Pointer[[]raft.Server]
 }
 
 // instance is a running hashicorp/raft.
@@ -89,7 +90,7 @@ func (n *raftNode) start(machine raft.BatchingFSM, stores Stores, reports *repor
 	guard.raft.Store(r)
 	t.receiver.start(r, t.NetworkTransport.Consumer())
 	n.current.Store(&instance{r, t, sized})
-	n.refreshSingle()
+	n.checkMembers()
 	if n.single.Load() {
 		// Raft checks for a leader at once when its heartbeat timeout becomes shorter. A single
 		// node then becomes the leader without waiting for the timeout.
@@ -235,8 +236,20 @@ func (n *raftNode) servers() []raft.Server {
 	return f.Configuration().Servers
 }
 
-// refreshSingle updates single.
-func (n *raftNode) refreshSingle() { n.single.Store(n.isOnlyVoter()) }
+// checkMembers updates single and checked. It runs after each change of the members or the leader, and periodically.
+func (n *raftNode) checkMembers() {
+	servers := n.servers()
+	n.checked.Store(&servers)
+	n.single.Store(n.isOnlyVoter())
+}
+
+// checkedServers returns the configuration at the last check. The caller must not change it.
+func (n *raftNode) checkedServers() []raft.Server {
+	if servers := n.checked.Load(); servers != nil {
+		return *servers
+	}
+	return nil
+}
 
 // isOnlyVoter reports whether this node is the only voter.
 func (n *raftNode) isOnlyVoter() bool {
