@@ -51,7 +51,7 @@ docs: ## regenerate the reference pages and the Helm values from the code
 	$(GO) test ./test/manual -run '^TestTablesOfChatRoutes' -update
 	sdk/python/run.sh python tests/reference.py
 
-# TIER=ci omits two slow checks: the types of the JavaScript tests, and an analysis of the clients of etcd and NATS.
+# TIER=ci omits one slow check, the analysis of the clients of etcd and NATS.
 ONLY_CI := $(filter quick ci,$(TIER))
 VULNERABILITIES := https://vuln.go.dev
 check: check-go check-js check-python ## run the formatters, linters, type checkers and govulncheck
@@ -65,7 +65,6 @@ check-go:
 	else echo "govulncheck was skipped: $(VULNERABILITIES) is not reachable"; fi
 check-js:
 	sdk/js/check.sh
-	$(if $(ONLY_CI),,sdk/js/node_modules/.bin/tsc --project sdk/js/test)
 check-python:
 	sdk/python/run.sh ./check.sh
 

@@ -15,5 +15,5 @@ sdk/js/setup.sh
 sdk/js/node_modules/.bin/prettier --config sdk/js/.prettierrc.json --check --log-level warn 'test/applications/**/*.mjs'
 examples/setup.sh
 # Of the console, tsc checks the files that begin with @ts-check.
-for project in "${projects[@]}" httpapi/console; do sdk/js/node_modules/.bin/tsc --project "$project"; done
+for project in "${projects[@]}" sdk/js/test httpapi/console; do sdk/js/node_modules/.bin/tsc --project "$project"; done
 sdk/js/node_modules/.bin/eslint --config sdk/js/eslint.config.js --max-warnings 0 "$@" "${projects[@]}" test/applications

@@ -24,7 +24,7 @@ func BuildJavaScript(t testing.TB, source, dir string) (node string) {
 	node = strings.TrimSpace(Output(t, Root(t), "sdk/js/setup.sh", "node"))
 	Output(t, filepath.Join(source, "sdk/js"), "cp", "-R", "src", "package.json", "tsconfig.json", "tsconfig.build.json", dir)
 	// Without declarations, tsc need not read the types of the frameworks.
-	Output(t, dir, node, "node_modules/typescript/bin/tsc", "--project", "tsconfig.build.json", "--declaration", "false", "--noResolve")
+	Output(t, dir, node, "node_modules/.bin/tsc", "--project", "tsconfig.build.json", "--declaration", "false", "--noResolve")
 	return node
 }
 
