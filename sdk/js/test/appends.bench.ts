@@ -66,7 +66,7 @@ This section compares the CPU time that an application spends on one call of \`a
 
 Each call sends an event of about 150 bytes to the next of 5,000 streams or subjects; one at a time, to the next of 100. Both servers have one
 node. NATS has its defaults, and needs no call to create a subject. Mainstem has an API key and no proxy, so its clients
-[batch concurrent calls](http-api.md#direct-tickets). **A call without company is an HTTP request of its own,** as are most calls
+[batch concurrent calls](http-api.md#direct-tickets). **A call that overlaps no other is a separate HTTP request,** as are most calls
 behind a proxy, and costs several times as much as with NATS.
 
 ${measured} Rounds: ${rounds}.
