@@ -97,7 +97,7 @@ func (w *entryWriter) inFlightMax() int { return w.node.inFlightMax() }
 
 // expectsMore implements batchSender. On a single node, the envelopes come from one proposer, which
 // has already delayed them.
-func (w *entryWriter) expectsMore() bool { return !w.node.single.Load() }
+func (w *entryWriter) expectsMore() bool { return !w.node.wasOnlyVoter() }
 
 // send implements batchSender. It writes the envelopes of a batch as one entry. It usually runs on the goroutine of a
 // caller with a deadline, so it leaves each long wait to another goroutine.
@@ -224,7 +224,7 @@ func (w *entryWriter) serve(envelope []byte) ([]byte, error) {
 // An operator who sets the time back says that the log is wrong. The log then does not decide between two clocks.
 func (w *entryWriter) agreedTime(envelopes [][]byte) (stream.Time, error) {
 	c := w.clock.read()
-	if len(c.sorted) == 1 && !w.node.single.Load() && !w.node.isOnlyVoter() {
+	if len(c.sorted) == 1 && !w.node.wasOnlyVoter() && !w.node.isOnlyVoter() {
 		return 0, peer.NoEffect(errClockUnconfirmed)
 	}
 	if plain := c.withoutLog(); !plain.median.Equal(c.median) && slices.ContainsFunc(envelopes, stream.EnvelopeRepairsClock) {

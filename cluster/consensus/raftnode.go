@@ -34,9 +34,8 @@ type raftNode struct {
 	// readyTerm is the term in which this node is the leader and has applied all entries of earlier
 	// leaders; 0 if there is none.
 	readyTerm atomic.Uint64
-	// Raft copies its configuration for each caller, so frequent callers use what the last call of
-	// checkMembers found.
-	single  atomic.Bool // this node was the only voter
+	// checked is the configuration at the last call of checkMembers. Raft copies its configuration for
+	// each caller, so frequent callers use this field.
 	checked atomic.Pointer[[]raft.Server]
 }
 
@@ -91,7 +90,7 @@ func (n *raftNode) start(machine raft.BatchingFSM, stores Stores, reports *repor
 	t.receiver.start(r, t.NetworkTransport.Consumer())
 	n.current.Store(&instance{r, t, sized})
 	n.checkMembers()
-	if n.single.Load() {
+	if n.wasOnlyVoter() {
 		// Raft checks for a leader at once when its heartbeat timeout becomes shorter. A single
 		// node then becomes the leader without waiting for the timeout.
 		if err := r.ReloadConfig(configured); err != nil {
@@ -236,11 +235,10 @@ func (n *raftNode) servers() []raft.Server {
 	return f.Configuration().Servers
 }
 
-// checkMembers updates single and checked. It runs after each change of the members or the leader, and periodically.
+// checkMembers updates checked. It runs after each change of the members or the leader, and periodically.
 func (n *raftNode) checkMembers() {
 	servers := n.servers()
 	n.checked.Store(&servers)
-	n.single.Store(n.isOnlyVoter())
 }
 
 // checkedServers returns the configuration at the last check. The caller must not change it.
@@ -252,8 +250,12 @@ func (n *raftNode) checkedServers() []raft.Server {
 }
 
 // isOnlyVoter reports whether this node is the only voter.
-func (n *raftNode) isOnlyVoter() bool {
-	servers := n.servers()
+func (n *raftNode) isOnlyVoter() bool { return n.isOnlyVoterOf(n.servers()) }
+
+// wasOnlyVoter is isOnlyVoter at the last check.
+func (n *raftNode) wasOnlyVoter() bool { return n.isOnlyVoterOf(n.checkedServers()) }
+
+func (n *raftNode) isOnlyVoterOf(servers []raft.Server) bool {
 	for _, s := range servers {
 		if s.Suffrage == raft.Voter && string(s.ID) != n.cfg.NodeID {
 			return false
@@ -265,7 +267,7 @@ func (n *raftNode) isOnlyVoter() bool {
 // inFlightMax returns the number of batches that this node proposes at the same time, and of
 // entries that the leader writes. On a single node, a second one would only wait for the disk.
 func (n *raftNode) inFlightMax() int {
-	if n.single.Load() {
+	if n.wasOnlyVoter() {
 		return 1
 	}
 	return 2

@@ -70,7 +70,7 @@ func (r *reader) waitCurrent(ctx context.Context) error {
 // each read.
 func (r *reader) isCurrent() bool {
 	start := time.Now()
-	if !r.node.single.Load() {
+	if !r.node.wasOnlyVoter() {
 		return false
 	}
 	current := r.leaderRounds.unlessClosed(func() bool {

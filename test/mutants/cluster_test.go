@@ -45,7 +45,7 @@ var clusterMutants = []mutant{
 		name:   "every leader acts as the only voter",
 		breaks: "a leader that does not know its successor returns old data",
 		edits: []edit{
-			{"cluster/consensus/readindex.go", "if !r.node.single.Load() {", "if !r.node.isLeader() {"},
+			{"cluster/consensus/readindex.go", "if !r.node.wasOnlyVoter() {", "if !r.node.isLeader() {"},
 			{"cluster/consensus/readindex.go", "if !ready || !r.node.isOnlyVoter() {", "if !ready {"},
 		},
 		caught: []catcher{inUnit("cluster/consensus", "TestReadsFailOnADisconnectedLeader")},
