@@ -2,7 +2,6 @@ package chaos
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -21,11 +20,9 @@ func TestFullDiskOfAStoreStopsNewData(t *testing.T) {
 			dir := harness.Dir(t)
 			disk := harness.NewDisk(t, dir, store, 128)
 			n := harness.NewNode(t, dir, "a")
-			folder := filepath.Join(n.Dir, store)
 			disk.Unmount()
-			if disk.Mount = folder; os.MkdirAll(folder, 0o700) != nil {
-				t.Fatal("no folder")
-			}
+			folder := filepath.Join(n.Dir, store)
+			disk.Mount = folder
 			disk.Remount()
 			n.Start()
 			n.WaitReady()

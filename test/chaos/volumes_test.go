@@ -74,16 +74,10 @@ func TestStoresCanBeMountPoints(t *testing.T) {
 	require(t)
 	c := harness.NewCluster(t, 3)
 	n, stores := c.Nodes[2], []string{"database", "log", "snapshots", "stable"}
-	if err := os.MkdirAll(n.Dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
 	for _, store := range stores {
 		d := harness.NewDisk(t, harness.Dir(t), store, 64)
 		d.Unmount()
 		d.Mount = filepath.Join(n.Dir, store)
-		if err := os.Mkdir(d.Mount, 0o700); err != nil {
-			t.Fatal(err)
-		}
 		d.Remount()
 	}
 	defer n.Kill() // before the disks are unmounted

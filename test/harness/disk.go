@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -40,7 +41,7 @@ type Disk struct {
 // test ends. NewDisk skips the test if this user cannot mount a file.
 func NewDisk(t testing.TB, dir, name string, megabytes int64) *Disk {
 	t.Helper()
-	return newDisk(t, dir, name, megabytes, func(mkfs, image string) error {
+	return newDisk(t, dir, filepath.Join(dir, name+".disk"), megabytes, func(mkfs, image string) error {
 		return run(mkfs, "-q", "-F", "-E", "lazy_itable_init=1,lazy_journal_init=1", image)
 	})
 }
@@ -49,20 +50,21 @@ func NewDisk(t testing.TB, dir, name string, megabytes int64) *Disk {
 // fsync of new data fails, although the volume has free space. Its journal and its inodes have their blocks.
 func NewThinDisk(t testing.TB, pool *Disk, name string, megabytes int64) *Disk {
 	t.Helper()
-	return newDisk(t, pool.Mount, name, megabytes, func(mkfs, image string) error {
+	mount := filepath.Join(filepath.Dir(pool.Mount), name+".disk") // Remount could not create it in a full pool.
+	return newDisk(t, pool.Mount, mount, megabytes, func(mkfs, image string) error {
 		return run("env", "UNIX_IO_NOZEROOUT=1", mkfs, "-q", "-F", "-b", "4096", "-N", "1024", "-J", "size=4",
 			"-E", "nodiscard,lazy_itable_init=0,lazy_journal_init=0", image)
 	})
 }
 
-func newDisk(t testing.TB, dir, name string, megabytes int64, format func(mkfs, image string) error) *Disk {
+func newDisk(t testing.TB, imageDir, mount string, megabytes int64, format func(mkfs, image string) error) *Disk {
 	t.Helper()
 	NeedRoot(t)
 	if _, err := os.Stat("/dev/loop-control"); err != nil {
 		Skip(t, "this machine has no loop devices: %v", err)
 	}
 	mkfs := Need(t, "mkfs.ext4")
-	d := &Disk{t: t, image: dir + "/" + name + ".img", Mount: dir + "/" + name + ".disk"}
+	d := &Disk{t: t, image: filepath.Join(imageDir, filepath.Base(mount)+".img"), Mount: mount}
 	f, err := os.Create(d.image)
 	if err == nil {
 		err = f.Truncate(megabytes << 20)
@@ -71,9 +73,6 @@ func newDisk(t testing.TB, dir, name string, megabytes int64, format func(mkfs, 
 		t.Fatal(err)
 	}
 	if err := f.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Mkdir(d.Mount, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	if err := format(mkfs, d.image); err != nil {
@@ -161,13 +160,19 @@ func (d *Disk) Free() {
 
 func (d *Disk) filler() string { return d.Mount + "/filler" }
 
-// Unmount unmounts the disk. No process may use it.
+// Unmount unmounts the disk, and removes its mount point. No process may use it.
+//
+// A mount namespace that another test has created in the meantime has a copy of the mount. While that exists, Remount would
+// get the old filesystem back, with its page cache and without power. Removing the mount point detaches all copies.
 func (d *Disk) Unmount() {
 	d.t.Helper()
 	var err error
 	for range unmountTries {
 		if err = run("umount", d.Mount); err == nil {
 			d.mounted = false
+			if err := os.Remove(d.Mount); err != nil {
+				d.t.Error(err)
+			}
 			return
 		}
 		time.Sleep(unmountPause) // The kernel may need some time to release the files of a killed process.
@@ -178,6 +183,9 @@ func (d *Disk) Unmount() {
 // Remount mounts the disk again. The kernel then replays its journal.
 func (d *Disk) Remount() {
 	d.t.Helper()
+	if err := os.MkdirAll(d.Mount, 0o700); err != nil {
+		d.t.Fatal(err)
+	}
 	if err := run("mount", "-o", "loop", d.image, d.Mount); err != nil {
 		d.t.Fatal(err)
 	}
