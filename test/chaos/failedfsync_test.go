@@ -1,7 +1,7 @@
 package chaos
 
 import (
-	"bytes"
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -23,8 +23,9 @@ const (
 // Raft log, and fsync only for new segments, directories and snapshots.
 var failedCallMax = map[string]int{"fsync": 6, "fdatasync": 40}
 
-// failedIn finds the store of the failed call in the output of strace.
-var failedIn = regexp.MustCompile(`<[^>]*/data/(database|snapshots|log|stable|node\.json)[^>]*>\).*INJECTED`)
+// failedIn finds a failed call in the data directory, and its store, in the output of strace. A call can also fail in the
+// folder of the tier, which does not stop the node.
+var failedIn = regexp.MustCompile(`<[^>]*\.disk/data(?:/(database|snapshots|log|stable|node\.json))?[^>]*>\).*INJECTED`)
 
 // TestFailedFsyncStopsNode makes one fsync of a node fail, and then the power. After a failed
 // fsync, the kernel discards the data, and a later fsync of the same file can succeed. The process
@@ -54,26 +55,23 @@ func (r *powerRig) failFsync(c *clients, call string) {
 	when := 1 + s.plan.rand.IntN(failedCallMax[call])
 	trace := filepath.Join(s.t.TempDir(), "trace")
 	tracer, err := harness.StartProcess(n.LogPath, nil, "strace", "-f", "-y", "-qqq", "-e", "signal=none", "-e",
-		"trace="+call,
+		"trace="+call, "-e", "status=failed", // With this filter, another thread cannot split the line of a call.
 		"-e", fmt.Sprintf("inject=%s:error=EIO:when=%d", call, when), "-o", trace, "-p", strconv.Itoa(n.Pid()))
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	defer tracer.Kill() // It usually exits with the node.
 	// strace counts the calls of each thread, so a slow node needs long to reach the failing one.
-	var calls []byte
+	var found [][]byte
 	harness.Eventually(s.t, failureWithin, "the failed "+call, func() error {
-		if calls, _ = os.ReadFile(trace); !bytes.Contains(calls, []byte("INJECTED")) {
+		calls, _ := os.ReadFile(trace)
+		if found = failedIn.FindSubmatch(calls); found == nil {
 			return fmt.Errorf("no thread of %s has made %d calls", n.ID, when)
 		}
 		return nil
 	})
 	code := n.Exit(exitWithin)
-	where := "a directory"
-	if found := failedIn.FindSubmatch(calls); found != nil {
-		where = string(found[1])
-	}
-	s.fault("failed " + call + " in " + where)
+	s.fault("failed " + call + " in " + cmp.Or(string(found[1]), "a directory"))
 	if code <= 0 || !strings.Contains(n.Log(), "input/output error") {
 		s.t.Fatalf("%s number %d of a thread of %s failed; the node exited with code %d and this log:\n%s", call,
 			when, n.ID, code, n.Log())
