@@ -2,7 +2,6 @@ package chaos
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -15,15 +14,11 @@ import (
 func TestPowerReturnsBesideAnotherMountNamespace(t *testing.T) {
 	require(t)
 	disk := harness.NewDisk(t, harness.Dir(t), "disk", 16)
-	other := exec.Command("sleep", "infinity")
-	other.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
-	if err := other.Start(); err != nil {
+	holder, err := startHolder(syscall.CLONE_NEWNS)
+	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() {
-		_ = other.Process.Kill()
-		_ = other.Wait()
-	}()
+	defer endHolder(holder)
 
 	if err := disk.CutPower(); err != nil {
 		t.Fatal(err)

@@ -100,12 +100,23 @@ func newNamespaces(t *testing.T, cluster *harness.Cluster) *network {
 }
 
 func newNamespace(addr string) (*namespace, error) {
-	cmd := exec.Command("sleep", "infinity")
-	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
+	holder, err := startHolder(syscall.CLONE_NEWNET)
+	if err != nil {
 		return nil, fmt.Errorf("create network namespace: %w", err)
 	}
-	return &namespace{addr: addr, holder: cmd}, nil
+	return &namespace{addr: addr, holder: holder}, nil
+}
+
+// startHolder starts a process that keeps a new namespace of the given kind alive until endHolder.
+func startHolder(kind uintptr) (*exec.Cmd, error) {
+	cmd := exec.Command("sleep", "infinity")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: kind, Pdeathsig: syscall.SIGKILL}
+	return cmd, cmd.Start()
+}
+
+func endHolder(holder *exec.Cmd) {
+	_ = holder.Process.Kill()
+	_ = holder.Wait() // always returns an error, because the process was killed
 }
 
 func (net *network) add(addr string) *namespace {
@@ -179,10 +190,7 @@ func (ns *namespace) feed(input, program string, args ...string) error {
 	return nil
 }
 
-func (ns *namespace) end() {
-	_ = ns.holder.Process.Kill()
-	_ = ns.holder.Wait() // always returns an error, because the process was killed
-}
+func (ns *namespace) end() { endHolder(ns.holder) }
 
 func (n *network) close() { unix.Close(n.home) }
 
