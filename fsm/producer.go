@@ -10,9 +10,7 @@ import (
 // A temporary producer has the same state for all streams.
 func (m *Machine) Producer(name stream.Name, id string) (p stream.ProducerState, ok bool, err error) {
 	if stream.IsTemporaryProducer(id) {
-		g, genErr := m.engine.Generations()
-		last, ok, err := m.engine.LastAppend(g.Current, id)
-		if err = cmp.Or(genErr, err); ok || err != nil {
+		if last, ok, err := m.lastAppend(id); ok || err != nil {
 			return stream.ProducerState{Epoch: last.Epoch}, ok, m.reportCorruption(err)
 		}
 	}
@@ -26,6 +24,19 @@ func (m *Machine) Producer(name stream.Name, id string) (p stream.ProducerState,
 	}
 	p, err = stream.DecodeProducerState(encoded)
 	return p, err == nil, m.reportCorruption(err)
+}
+
+// lastAppend reads a temporary producer from the database. It begins with the journal, which producers leave for their keys.
+func (m *Machine) lastAppend(id string) (last stream.LastAppend, ok bool, err error) {
+	g, genErr := m.engine.Generations()
+	journal, err := m.engine.Journal(g.Current, id)
+	if err = cmp.Or(genErr, err); err != nil {
+		return last, false, err
+	}
+	if len(journal) > 0 {
+		return journal[len(journal)-1].LastAppend, true, nil
+	}
+	return m.engine.LastAppend(g.Current, id)
 }
 
 // EachProducer calls visit with the producers of an incarnation until visit returns false.

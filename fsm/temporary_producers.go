@@ -3,6 +3,7 @@ package fsm
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
@@ -15,6 +16,8 @@ import (
 const (
 	// cachedTemporariesMax is the number of temporary producers that stay in memory after a commit. They need about 3 MiB.
 	cachedTemporariesMax = 16 << 10
+	// pageProducersMax is the number of producers in a page of the journal. A change requires a new feature level.
+	pageProducersMax = 128
 	// heldSweepsMax is the number of streams whose producers are dropped at a time.
 	heldSweepsMax = 16
 )
@@ -22,16 +25,37 @@ const (
 // temporaries has the last appends of the temporary producers, in two generations. An append goes to the current one, and
 // stream.AgeProducers drops the previous one as a whole. An idle producer therefore lasts for one to two lifetimes, and
 // no index orders the producers by time. One jump of the clock ends only one generation, and so no running retry.
+//
+// A log entry stores all its producers together, in a page of the journal. A producer gets a key of its own only when its
+// newest page is overwritten, or when the generation ends. Pages depend only on the entries, so all replicas have the same.
 type temporaries struct {
 	storage.Generations
-	cached  map[string]*temporary // by ID; contains all uncommitted changes
-	changed []*temporary          // not yet in the batch
+	cached   map[string]*temporary // by ID; contains all producers of the journal, and all uncommitted changes
+	changed  []*temporary          // by the current entry
+	pages    [storage.JournalPages][]*temporary
+	lastPage uint64 // The pages of each generation are numbered from 1.
+	buf      []byte
 }
 
 type temporary struct {
 	stream.LastAppendChange
 	generation uint64
+	page       uint64 // that has the last append; 0 if it has its own key, or is in temporaries.changed
 	isChanged  bool
+}
+
+func loadTemporaries(engine *storage.Engine) (ts temporaries, err error) {
+	ts.cached = map[string]*temporary{}
+	if ts.Generations, err = engine.Generations(); err != nil {
+		return ts, err
+	}
+	journal, err := engine.Journal(ts.Current, "")
+	for _, a := range journal {
+		p, page := ts.cache(a.Producer), &ts.pages[a.Page%storage.JournalPages]
+		*p = temporary{LastAppendChange: a.LastAppendChange, generation: ts.Current, page: a.Page}
+		*page, ts.lastPage = append(*page, p), a.Page
+	}
+	return ts, err
 }
 
 // HasTemporaryProducers implements stream.TemporaryView.
@@ -49,38 +73,63 @@ func (t *transaction) LastAppend(producer string) (stream.LastAppend, bool) {
 	return last, ok
 }
 
-// put stores the last append of a producer.
-func (ts *temporaries) put(c stream.LastAppendChange, now stream.Time, b *storage.Batch) {
-	p := ts.cached[c.Producer]
+// cache returns a cached producer, which is empty if it is new.
+func (ts *temporaries) cache(id string) *temporary {
+	p := ts.cached[id]
 	if p == nil {
 		p = &temporary{}
-		ts.cached[c.Producer] = p
+		ts.cached[id] = p
 	}
+	return p
+}
+
+// put stores the last append of a producer.
+func (ts *temporaries) put(c stream.LastAppendChange, now stream.Time, b *storage.Batch) {
+	p := ts.cache(c.Producer)
 	if !p.isChanged {
 		ts.changed = append(ts.changed, p)
 	}
-	*p = temporary{c, ts.Current, true}
+	*p = temporary{LastAppendChange: c, generation: ts.Current, isChanged: true}
 	if !ts.IsUsed {
 		ts.IsUsed, ts.Since = true, cmp.Or(ts.Since, now)
 		b.SetGenerations(ts.Generations)
 	}
 }
 
-// writeChanged moves the changed producers to a batch.
+// writeChanged moves the changed producers to new pages of the journal.
 func (ts *temporaries) writeChanged(b *storage.Batch) {
-	for _, p := range ts.changed {
-		b.PutLastAppend(p.generation, p.Producer, p.LastAppend)
-		p.isChanged = false
+	for producers := range slices.Chunk(ts.changed, pageProducersMax) {
+		ts.lastPage++
+		slot := ts.lastPage % storage.JournalPages
+		ts.emptySlot(slot, b)
+		ts.pages[slot] = append(ts.pages[slot], producers...)
+		ts.buf = ts.buf[:0]
+		for _, p := range producers {
+			p.page, p.isChanged = ts.lastPage, false
+			ts.buf = stream.AppendLastAppendChange(ts.buf, p.LastAppendChange)
+		}
+		b.PutJournalPage(ts.Current, ts.lastPage, ts.buf)
 	}
 	clear(ts.changed)
 	ts.changed = ts.changed[:0]
 }
 
-// stage is writeChanged for a commit, after which the database has all producers.
-func (ts *temporaries) stage(b *storage.Batch) {
-	ts.writeChanged(b)
+// emptySlot gives a key of its own to each producer whose last append is in one of ts.pages.
+func (ts *temporaries) emptySlot(slot uint64, b *storage.Batch) {
+	for _, p := range ts.pages[slot] {
+		if p.page != 0 && p.page%storage.JournalPages == slot {
+			b.PutLastAppend(p.generation, p.Producer, p.LastAppend)
+			p.page = 0
+		}
+	}
+	clear(ts.pages[slot])
+	ts.pages[slot] = ts.pages[slot][:0]
+}
+
+// evict limits the cache at a commit, after which the database has all producers.
+func (ts *temporaries) evict() {
 	if len(ts.cached) > cachedTemporariesMax {
-		ts.cached = map[string]*temporary{}
+		maps.DeleteFunc(ts.cached, func(_ string, p *temporary) bool { return p.page == 0 })
 	}
 }
 
@@ -95,7 +144,10 @@ func (t *transaction) ageProducers() {
 	if !isDue(ts.Generations, t.globals.ClockRepairs, t.globals.Now) {
 		return
 	}
-	ts.writeChanged(t.batch) // The ending generation must get its producers on all replicas, wherever they commit.
+	ts.writeChanged(t.batch)
+	for slot := range uint64(storage.JournalPages) { // Nothing reads the journal of the previous generation.
+		ts.emptySlot(slot, t.batch)
+	}
 	if ts.Current > 0 {
 		t.batch.DropGeneration(ts.Current - 1)
 	}
@@ -103,7 +155,7 @@ func (t *transaction) ageProducers() {
 	if ts.IsUsed {
 		next.Since = t.globals.Now
 	}
-	ts.Generations = next
+	ts.Generations, ts.lastPage = next, 0
 	t.batch.SetGenerations(next)
 }
 

@@ -2,6 +2,7 @@ package fsm_test
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"mainstem/fsm"
+	"mainstem/storage"
 	"mainstem/stream"
 	"mainstem/test/tiers"
 )
@@ -190,5 +192,76 @@ func TestTemporaryProducersAreEqualOnAllReplicas(t *testing.T) {
 		if got, want := grouped.checksum(), restarting.checksum(); got != want {
 			t.Fatalf("entry %d: the checksum is %v, want %v", group[len(group)-1].Index, got, want)
 		}
+	}
+}
+
+// The entries have from one to several pages of producers. Some producers return within the journal, and most after it.
+func TestTemporaryProducersOutlastTheJournal(t *testing.T) {
+	tiers.Require(t, tiers.CI)
+	const producers = 20_000 // more than the cache holds
+	g, running, restarting := rand.New(rand.NewPCG(3, 4)), newCurrentNode(t), newCurrentNode(t)
+	apply := func(commands ...stream.Command) []stream.Result {
+		restarting.dropCaches()
+		restarting.now = running.now
+		got, want := running.apply(commands...), restarting.apply(commands...)
+		if !reflect.DeepEqual(got, want) {
+			t.Fatalf("got %+v, and %+v after a restart", got, want)
+		}
+		return got
+	}
+	apply(create("a", ""))
+	epochs, ends := map[int]uint64{}, map[int]stream.Offset{}
+	for i := range 8 * storage.JournalPages {
+		var numbers []int
+		var commands []stream.Command
+		for range []int{1, 5, 600}[g.IntN(3)] {
+			number := g.IntN([]int{40, producers, producers, producers}[g.IntN(4)])
+			epochs[number]++
+			numbers, commands = append(numbers, number), append(commands, temporary(add("a", "x"), number, epochs[number]))
+		}
+		if i == 3*storage.JournalPages {
+			running.now = running.now.Add(lifetime)
+			commands = append(commands, stream.AgeProducers{})
+		}
+		for j, r := range apply(commands...)[:len(numbers)] {
+			ends[numbers[j]] = r.Outcome.Next
+		}
+	}
+	if got, want := running.checksum(), restarting.checksum(); got != want {
+		t.Fatalf("the checksum is %v, and %v after restarts", got, want)
+	}
+	var retries []stream.Command
+	numbers := slices.Sorted(maps.Keys(epochs))
+	for i, number := range numbers {
+		retries = append(retries, temporary(add("a", "x"), number, epochs[number]))
+		if i >= 200 {
+			continue
+		}
+		if p, _, err := running.Producer("a", temporaryID(number)); err != nil || p.Epoch != epochs[number] {
+			t.Fatalf("a reader gets %+v and %v for producer %d, want epoch %d", p, err, number, epochs[number])
+		}
+	}
+	for i, r := range apply(retries...) {
+		if want := ends[numbers[i]]; !r.Outcome.Duplicate || r.Outcome.Next != want {
+			t.Fatalf("the retry of producer %d gets %+v, want a duplicate that ends at %v", numbers[i], r, want)
+		}
+	}
+}
+
+func TestBusyTemporaryProducersShareTheirKeys(t *testing.T) {
+	keysAfter := func(producers int) uint64 {
+		n := newCurrentNode(t)
+		n.apply(create("a", ""))
+		for epoch := range uint64(2 * storage.JournalPages) {
+			var commands []stream.Command
+			for number := range producers {
+				commands = append(commands, temporary(add("a", "x"), number, epoch))
+			}
+			n.apply(commands...)
+		}
+		return n.checksum().Keys
+	}
+	if many, one := keysAfter(256), keysAfter(1); many != one {
+		t.Fatalf("256 producers need %d keys, and one needs %d", many, one)
 	}
 }

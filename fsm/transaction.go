@@ -113,7 +113,6 @@ func newTransaction(engine *storage.Engine, committed *streamCache, cachedStream
 		sessions:    sessions,
 		streams:     newWriterCache(engine, committed, cachedStreams),
 		producers:   map[producerKey]pendingProducer{},
-		temporaries: temporaries{cached: map[string]*temporary{}},
 		ids:         map[stream.IDKey]stream.IDRecord{},
 		recordIndex: map[uint64]int{},
 
@@ -129,7 +128,7 @@ func newTransaction(engine *storage.Engine, committed *streamCache, cachedStream
 	if t.branchedAt, err = engine.BranchedAt(); err != nil {
 		return nil, err
 	}
-	if t.temporaries.Generations, err = engine.Generations(); err != nil {
+	if t.temporaries, err = loadTemporaries(engine); err != nil {
 		return nil, err
 	}
 	if t.hasNumbers, err = engine.HasNumbers(); err != nil {
@@ -437,6 +436,7 @@ func (t *transaction) finishEntry() {
 		t.putRecord(r)
 	}
 	t.clearRecords()
+	t.temporaries.writeChanged(t.batch)
 	t.entry = nil
 	clear(t.unboundedForks)
 	clear(t.parts) // they refer to the memory of the log entry
@@ -476,7 +476,7 @@ func (t *transaction) stage() []committedStream {
 	}
 	clear(t.producers)
 	clear(t.prefixes)
-	t.temporaries.stage(t.batch)
+	t.temporaries.evict()
 	t.stageIDs()
 	t.stageRows(t.batch)
 	t.stageUsage(t.batch)

@@ -46,6 +46,7 @@ import (
 //	y table ...         tables of the tier; see tier.go
 //	z name              note of the tail of a stream, which differs between replicas; see tails.go
 //	{                   Generations of the temporary producers
+//	{ generation 0 slot page of the journal: last appends of the temporary producers of a log entry
 //	{ generation id     last append of a temporary producer
 //	~ number            never exists; see manifest.go
 //

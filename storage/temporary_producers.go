@@ -2,8 +2,10 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -41,12 +43,53 @@ func (b *Batch) PutLastAppend(generation uint64, producer string, a stream.LastA
 	b.put(append(appendIncarnation(b.key[:0], prefixTemporary, generation), producer...), b.value)
 }
 
+// JournalPages is the number of pages that the journal of a generation keeps. A change requires a new feature level.
+const JournalPages = 32
+
+// JournaledAppend is the last append of a producer in a page of the journal.
+type JournaledAppend struct {
+	stream.LastAppendChange
+	Page uint64
+}
+
+// PutJournalPage replaces the page whose number is lower by JournalPages. changes come from stream.AppendLastAppendChange.
+func (b *Batch) PutJournalPage(generation, page uint64, changes []byte) {
+	b.value = append(appendNumbers(b.value[:0], page), changes...)
+	b.put(append(appendJournalKey(b.key[:0], generation), byte(page%JournalPages)), b.value)
+}
+
+// Journal returns the appends of a producer in the journal of a generation, oldest first. For "", it returns those of all.
+func (e *Engine) Journal(generation uint64, producer string) (appends []JournaledAppend, err error) {
+	from, to := appendJournalKey(nil, generation), successor(appendJournalKey(nil, generation))
+	err = e.lookUpEach("read the journal of temporary producers", from, to, func(_, value []byte) (bool, error) {
+		var page uint64
+		if err := parseNumbers(value[:min(len(value), 8)], &page); err != nil {
+			return false, err
+		}
+		changes, err := stream.DecodeLastAppendChanges(value[8:], producer)
+		if err != nil {
+			return false, fmt.Errorf("%w: %w", ErrCorrupt, err)
+		}
+		for _, c := range changes {
+			appends = append(appends, JournaledAppend{c, page})
+		}
+		return true, nil
+	})
+	slices.SortStableFunc(appends, func(a, b JournaledAppend) int { return cmp.Compare(a.Page, b.Page) })
+	return appends, err
+}
+
+// appendJournalKey appends the prefix of a journal's keys. No ID of a producer begins with a zero.
+func appendJournalKey(b []byte, generation uint64) []byte {
+	return append(appendIncarnation(b, prefixTemporary, generation), 0)
+}
+
 // DropGeneration removes all temporary producers of a generation, including those in this batch.
 func (b *Batch) DropGeneration(generation uint64) {
 	b.deleteRange(incarnationKeys(prefixTemporary, generation))
 }
 
-// LastAppend returns the last append of a temporary producer from the current generation or the one before.
+// LastAppend returns what PutLastAppend has stored in the current generation or the one before. The journal can be newer.
 // Most producers that it looks for are new, so it uses an iterator, as FindID does.
 func (e *Engine) LastAppend(current uint64, producer string) (a stream.LastAppend, ok bool, err error) {
 	err = e.lookUp([]byte{prefixTemporary}, []byte{prefixTemporary + 1}, func(it *pebble.Iterator) (err error) {

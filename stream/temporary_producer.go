@@ -57,7 +57,7 @@ type LastAppendChange struct {
 // AgeProducers forgets the temporary producers that have stored nothing since the previous AgeProducers. It does nothing
 // within TemporaryProducerLifetime of that command. Package fsm executes it.
 //
-// Bound: it writes two keys, and reads none.
+// Bound: it writes two keys and one for each producer in the journal, which has at most 4,096. It reads none.
 type AgeProducers struct{}
 
 // DropProducers removes temporary producers that a stream has stored below TemporaryProducersFeatureLevel.
@@ -161,6 +161,27 @@ func AppendLastAppend(b []byte, a LastAppend) []byte {
 // DecodeLastAppend decodes the result of AppendLastAppend.
 func DecodeLastAppend(b []byte) (LastAppend, error) {
 	d := decoder{b: b}
+	return d.lastAppend(), d.done()
+}
+
+func (d *decoder) lastAppend() LastAppend {
 	epoch, nameSum, out := d.uvarint(), d.uvarint(), d.result().Outcome
-	return LastAppend{epoch, uint32(nameSum), out.Next, out.NextIndex, out.Closed}, d.done()
+	return LastAppend{epoch, uint32(nameSum), out.Next, out.NextIndex, out.Closed}
+}
+
+// AppendLastAppendChange appends the encoding of c to b.
+func AppendLastAppendChange(b []byte, c LastAppendChange) []byte {
+	return AppendLastAppend(appendBytes(b, c.Producer), c.LastAppend)
+}
+
+// DecodeLastAppendChanges decodes the results of several calls of AppendLastAppendChange. It returns the changes of one
+// producer, or all of them for "".
+func DecodeLastAppendChanges(b []byte, producer string) (changes []LastAppendChange, err error) {
+	d := decoder{b: b}
+	for len(d.b) > 0 {
+		if id, last := d.bytes(), d.lastAppend(); producer == "" || producer == string(id) {
+			changes = append(changes, LastAppendChange{string(id), last})
+		}
+	}
+	return changes, d.done()
 }
