@@ -125,8 +125,8 @@ func (c *credentials) logTokenError(err error) {
 // restart therefore changes the key, and the list of blocks loses the names of their folders.
 func (c *credentials) sharedSecret() func() string {
 	switch {
-	case len(c.joinTokens.current().Derive("listing")) > 0:
-		return func() string { return string(c.joinTokens.current().Derive("listing")[0]) }
+	case c.joinTokens.listingKey.Load() != nil:
+		return func() string { return *c.joinTokens.listingKey.Load() }
 	case c.adminConfigured == "":
 		return func() string { return c.adminToken.Valid()[0] }
 	}

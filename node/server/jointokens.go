@@ -16,8 +16,9 @@ import (
 type joinTokens struct {
 	files      *filewatch.Watcher // nil if there is no file, and so no token
 	tokens     atomic.Pointer[jointoken.Tokens]
-	gossipKeys *gossip.Keyring // nil if there is no token; gossip is then not encrypted
-	warnings   []string        // of the start
+	listingKey atomic.Pointer[string] // nil if there is no token; each request with a ticket needs it
+	gossipKeys *gossip.Keyring        // nil if there is no token; gossip is then not encrypted
+	warnings   []string               // of the start
 }
 
 // openJoinTokens reads the file at path, which can be "". When the file changes, the new tokens are
@@ -77,6 +78,7 @@ func (j *joinTokens) apply(content []byte) error {
 		return err
 	}
 	j.tokens.Store(&tokens)
+	j.listingKey.Store(new(string(tokens.Derive("listing")[0])))
 	return nil
 }
 
