@@ -17,7 +17,7 @@ The CPU time is for one message.
 
 func backlogsSection() section {
 	replay := backlogRow("replay of 100,000 short streams", bench.Config{Streams: 100_000, Batch: 5, Size: 300}, 1)
-	replay.compared = 1
+	replay.compared, replay.once = 1, true // Appending its messages takes minutes.
 	return section{title: "Backlogs of short streams", text: backlogsText, columns: true, rows: []row{
 		backlogRow("10,000 one-message streams", bench.Config{Streams: 10_000, Batch: 1, Size: 1 << 10}, 3), replay,
 	}}
