@@ -50,6 +50,7 @@ const (
 	blockKeys   = 2 * stream.BlockDepthMax     // the folders of a name
 	stepLinks   = 256
 	stepRows    = 4096
+	journalKeys = 128 * storage.JournalPages
 
 	heldProducers = 16
 )
@@ -130,8 +131,12 @@ func streamBounds() map[string]bound {
 			w.applyCounted(blockOf("lifted/", 60, "ann"))
 			return stream.UnblockFolder{Folder: stream.DigestOf("lifted/")}
 		}},
-		"stream.AgeProducers": {writes: stateKeys, random: func(w *largeState) any {
-			w.applyAt(stream.FeatureLevel, temporary(add("popular", "x"), 1, w.index))
+		"stream.AgeProducers": {writes: stateKeys + journalKeys, random: func(w *largeState) any {
+			var appends []stream.Command
+			for number := range 2 * journalKeys {
+				appends = append(appends, temporary(add("journal", "x"), number, w.index))
+			}
+			w.applyAt(stream.FeatureLevel, slices.Insert(appends, 0, stream.Command(create("journal", "")))...)
 			w.now = w.now.Add(stream.TemporaryProducerLifetime)
 			return stream.AgeProducers{}
 		}},

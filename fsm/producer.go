@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"slices"
 
 	"mainstem/stream"
 )
@@ -29,12 +30,21 @@ func (m *Machine) Producer(name stream.Name, id string) (p stream.ProducerState,
 // lastAppend reads a temporary producer from the database. It begins with the journal, which producers leave for their keys.
 func (m *Machine) lastAppend(id string) (last stream.LastAppend, ok bool, err error) {
 	g, genErr := m.engine.Generations()
-	journal, err := m.engine.Journal(g.Current, id)
+	journal, err := m.engine.Journal(g.Current)
 	if err = cmp.Or(genErr, err); err != nil {
 		return last, false, err
 	}
-	if len(journal) > 0 {
-		return journal[len(journal)-1].LastAppend, true, nil
+	for _, page := range slices.Backward(journal) {
+		if !page.MayHave(id) {
+			continue
+		}
+		changes, err := page.Changes()
+		if err != nil {
+			return last, false, err
+		}
+		if i := slices.IndexFunc(changes, func(c stream.LastAppendChange) bool { return c.Producer == id }); i >= 0 {
+			return changes[i].LastAppend, true, nil
+		}
 	}
 	return m.engine.LastAppend(g.Current, id)
 }

@@ -49,11 +49,15 @@ func loadTemporaries(engine *storage.Engine) (ts temporaries, err error) {
 	if ts.Generations, err = engine.Generations(); err != nil {
 		return ts, err
 	}
-	journal, err := engine.Journal(ts.Current, "")
-	for _, a := range journal {
-		p, page := ts.cache(a.Producer), &ts.pages[a.Page%storage.JournalPages]
-		*p = temporary{LastAppendChange: a.LastAppendChange, generation: ts.Current, page: a.Page}
-		*page, ts.lastPage = append(*page, p), a.Page
+	journal, err := engine.Journal(ts.Current)
+	for _, page := range journal {
+		changes, pageErr := page.Changes()
+		err, ts.lastPage = cmp.Or(err, pageErr), page.Number
+		for _, c := range changes {
+			p, slot := ts.cache(c.Producer), page.Number%storage.JournalPages
+			*p = temporary{LastAppendChange: c, generation: ts.Current, page: page.Number}
+			ts.pages[slot] = append(ts.pages[slot], p)
+		}
 	}
 	return ts, err
 }

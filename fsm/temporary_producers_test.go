@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
 	"mainstem/fsm"
@@ -195,38 +196,53 @@ func TestTemporaryProducersAreEqualOnAllReplicas(t *testing.T) {
 	}
 }
 
-// The entries have from one to several pages of producers. Some producers return within the journal, and most after it.
+// The entries have from one producer to more than the whole journal. Some producers return within the journal, and most after
+// it. One replica commits groups of entries in the background. The other loses its caches after each entry.
 func TestTemporaryProducersOutlastTheJournal(t *testing.T) {
 	tiers.Require(t, tiers.CI)
-	const producers = 20_000 // more than the cache holds
-	g, running, restarting := rand.New(rand.NewPCG(3, 4)), newCurrentNode(t), newCurrentNode(t)
-	apply := func(commands ...stream.Command) []stream.Result {
-		restarting.dropCaches()
-		restarting.now = running.now
-		got, want := running.apply(commands...), restarting.apply(commands...)
-		if !reflect.DeepEqual(got, want) {
-			t.Fatalf("got %+v, and %+v after a restart", got, want)
+	const producers, cachedMax = 40_000, 16 << 10
+	g, now, index := rand.New(rand.NewPCG(3, 4)), epoch, uint64(0)
+	running, restarting := openNode(t, vfs.NewMem(), fsm.Config{BackgroundCommits: true}), newNode(t)
+	apply := func(entries ...[]stream.Command) (all []stream.Result) {
+		var logs []*raft.Log
+		for _, commands := range entries {
+			index++
+			logs = append(logs, entry(index, now, commands...))
+			stream.RaiseFeatureLevel(logs[len(logs)-1].Data, stream.FeatureLevel)
 		}
-		return got
+		for i, got := range running.ApplyBatch(logs) {
+			restarting.dropCaches()
+			if !reflect.DeepEqual(got, restarting.Apply(logs[i])) {
+				t.Fatalf("entry %d has other results after a restart", logs[i].Index)
+			}
+			all = append(all, got.([]stream.Result)...)
+		}
+		return all
 	}
-	apply(create("a", ""))
+	apply([]stream.Command{create("a", "")})
 	epochs, ends := map[int]uint64{}, map[int]stream.Offset{}
-	for i := range 8 * storage.JournalPages {
-		var numbers []int
-		var commands []stream.Command
-		for range []int{1, 5, 600}[g.IntN(3)] {
-			number := g.IntN([]int{40, producers, producers, producers}[g.IntN(4)])
-			epochs[number]++
-			numbers, commands = append(numbers, number), append(commands, temporary(add("a", "x"), number, epochs[number]))
+	for round := range 30 {
+		var numbers []int // of all commands; -1 for AgeProducers
+		entries := make([][]stream.Command, 1+g.IntN(4))
+		for i := range entries {
+			for range []int{1, 5, 5, 200, 600, 600, 600, 5000}[g.IntN(8)] {
+				number := g.IntN([]int{40, producers, producers, producers}[g.IntN(4)])
+				epochs[number]++
+				numbers, entries[i] = append(numbers, number), append(entries[i], temporary(add("a", "x"), number, epochs[number]))
+			}
 		}
-		if i == 3*storage.JournalPages {
-			running.now = running.now.Add(lifetime)
-			commands = append(commands, stream.AgeProducers{})
+		if round == 10 { // in the middle of an entry
+			now = now.Add(lifetime)
+			numbers, entries[0] = slices.Insert(numbers, 1, -1), slices.Insert(entries[0], 1, stream.Command(stream.AgeProducers{}))
 		}
-		for j, r := range apply(commands...)[:len(numbers)] {
-			ends[numbers[j]] = r.Outcome.Next
+		for i, r := range apply(entries...) {
+			ends[numbers[i]] = r.Outcome.Next
 		}
 	}
+	if len(epochs) < cachedMax*5/4 {
+		t.Fatalf("%d producers are too few to leave the cache", len(epochs))
+	}
+	running.WaitCommitted()
 	if got, want := running.checksum(), restarting.checksum(); got != want {
 		t.Fatalf("the checksum is %v, and %v after restarts", got, want)
 	}
@@ -241,7 +257,7 @@ func TestTemporaryProducersOutlastTheJournal(t *testing.T) {
 			t.Fatalf("a reader gets %+v and %v for producer %d, want epoch %d", p, err, number, epochs[number])
 		}
 	}
-	for i, r := range apply(retries...) {
+	for i, r := range apply(retries) {
 		if want := ends[numbers[i]]; !r.Outcome.Duplicate || r.Outcome.Next != want {
 			t.Fatalf("the retry of producer %d gets %+v, want a duplicate that ends at %v", numbers[i], r, want)
 		}
@@ -257,7 +273,11 @@ func TestBusyTemporaryProducersShareTheirKeys(t *testing.T) {
 			for number := range producers {
 				commands = append(commands, temporary(add("a", "x"), number, epoch))
 			}
-			n.apply(commands...)
+			for _, r := range n.apply(commands...) {
+				if r.Rejection != nil {
+					t.Fatal(r.Rejection)
+				}
+			}
 		}
 		return n.checksum().Keys
 	}

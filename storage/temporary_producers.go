@@ -46,11 +46,23 @@ func (b *Batch) PutLastAppend(generation uint64, producer string, a stream.LastA
 // JournalPages is the number of pages that the journal of a generation keeps. A change requires a new feature level.
 const JournalPages = 32
 
-// JournaledAppend is the last append of a producer in a page of the journal.
-type JournaledAppend struct {
-	stream.LastAppendChange
-	Page uint64
+// JournalPage is what PutJournalPage has stored.
+type JournalPage struct {
+	Number  uint64
+	changes []byte
 }
+
+// Changes decodes the page. It has each producer at most once.
+func (p JournalPage) Changes() ([]stream.LastAppendChange, error) {
+	changes, err := stream.DecodeLastAppendChanges(p.changes)
+	if err != nil {
+		return nil, fmt.Errorf("%w: page %d of the journal of temporary producers: %w", ErrCorrupt, p.Number, err)
+	}
+	return changes, nil
+}
+
+// MayHave is false if the page lacks a producer. It is much faster than Changes.
+func (p JournalPage) MayHave(producer string) bool { return bytes.Contains(p.changes, []byte(producer)) }
 
 // PutJournalPage replaces the page whose number is lower by JournalPages. changes come from stream.AppendLastAppendChange.
 func (b *Batch) PutJournalPage(generation, page uint64, changes []byte) {
@@ -58,25 +70,16 @@ func (b *Batch) PutJournalPage(generation, page uint64, changes []byte) {
 	b.put(append(appendJournalKey(b.key[:0], generation), byte(page%JournalPages)), b.value)
 }
 
-// Journal returns the appends of a producer in the journal of a generation, oldest first. For "", it returns those of all.
-func (e *Engine) Journal(generation uint64, producer string) (appends []JournaledAppend, err error) {
+// Journal returns the pages of a generation, oldest first.
+func (e *Engine) Journal(generation uint64) (pages []JournalPage, err error) {
 	from, to := appendJournalKey(nil, generation), successor(appendJournalKey(nil, generation))
 	err = e.lookUpEach("read the journal of temporary producers", from, to, func(_, value []byte) (bool, error) {
-		var page uint64
-		if err := parseNumbers(value[:min(len(value), 8)], &page); err != nil {
-			return false, err
-		}
-		changes, err := stream.DecodeLastAppendChanges(value[8:], producer)
-		if err != nil {
-			return false, fmt.Errorf("%w: %w", ErrCorrupt, err)
-		}
-		for _, c := range changes {
-			appends = append(appends, JournaledAppend{c, page})
-		}
-		return true, nil
+		number := value[:min(len(value), 8)]
+		pages = append(pages, JournalPage{changes: bytes.Clone(value[len(number):])})
+		return true, parseNumbers(number, &pages[len(pages)-1].Number)
 	})
-	slices.SortStableFunc(appends, func(a, b JournaledAppend) int { return cmp.Compare(a.Page, b.Page) })
-	return appends, err
+	slices.SortFunc(pages, func(a, b JournalPage) int { return cmp.Compare(a.Number, b.Number) })
+	return pages, err
 }
 
 // appendJournalKey appends the prefix of a journal's keys. No ID of a producer begins with a zero.

@@ -60,7 +60,8 @@ type LoadedBytes struct {
 // Append adds data to the end of a stream, closes the stream, or both (§5.2, §5.3).
 //
 // Bound: one state, one producer, two keys for each ID, and subs.ImmediateUpdatesMax subscriptions. It stores the
-// bytes of the command. If it creates its stream, it also reads the blocks as Create does.
+// bytes of the command. If it creates its stream, it also reads the blocks as Create does. A temporary producer can
+// displace a page of the journal, whose 128 producers then get their own keys.
 type Append struct {
 	Name        Name
 	ContentType ContentType // type of Body; "" if Body is empty

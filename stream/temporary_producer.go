@@ -174,14 +174,11 @@ func AppendLastAppendChange(b []byte, c LastAppendChange) []byte {
 	return AppendLastAppend(appendBytes(b, c.Producer), c.LastAppend)
 }
 
-// DecodeLastAppendChanges decodes the results of several calls of AppendLastAppendChange. It returns the changes of one
-// producer, or all of them for "".
-func DecodeLastAppendChanges(b []byte, producer string) (changes []LastAppendChange, err error) {
+// DecodeLastAppendChanges decodes the results of several calls of AppendLastAppendChange.
+func DecodeLastAppendChanges(b []byte) (changes []LastAppendChange, err error) {
 	d := decoder{b: b}
 	for len(d.b) > 0 {
-		if id, last := d.bytes(), d.lastAppend(); producer == "" || producer == string(id) {
-			changes = append(changes, LastAppendChange{string(id), last})
-		}
+		changes = append(changes, LastAppendChange{d.string(), d.lastAppend()})
 	}
 	return changes, d.done()
 }
