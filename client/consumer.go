@@ -25,7 +25,7 @@ const (
 	defaultConsumerLease = 30 * time.Second
 	// ackInterval is how often a busy consumer acknowledges its progress.
 	ackInterval = 250 * time.Millisecond
-	// consumerBeat is the longest work without an acknowledgement, and the length of a stream's turn while others wait.
+	// consumerBeat is the longest work without an acknowledgement, and the length of a stream's time slice while others wait.
 	consumerBeat = time.Second
 	// describedMax is the largest limit of a request with view=appends.
 	describedMax = 1000

@@ -55,7 +55,7 @@ func (w *worker) mustYield(b *batch) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	age, hasBacklog := w.now()-b.since, w.hasMore || len(w.queue) > 0
-	return w.isWindingDown() || b.next > b.Index && (hasBacklog && age > consumerBeat || age > w.policy.turn)
+	return w.isWindingDown() || b.next > b.Index && (hasBacklog && age > consumerBeat || age > w.policy.timeSlice)
 }
 
 // fail records and reports the failure that ends a batch. An error after a cancellation is not the fault of the message,

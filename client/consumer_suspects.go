@@ -5,7 +5,7 @@ import "sync"
 const suspectStreamsMax = 10_000
 
 // suspects is a batch handler's search for the message that has failed a call. It has a range of messages for each stream,
-// by its key prefix. A range outlasts its lease, because a retry delay or the end of a turn can interrupt the search.
+// by its key prefix. A range outlasts its lease, because a retry delay or the end of a time slice can interrupt the search.
 // Another worker starts its own.
 type suspects struct {
 	mu     sync.Mutex

@@ -204,12 +204,12 @@ func TestAWorkerFinishesItsAppendUnlessShared(t *testing.T) {
 		grantAfter   time.Duration // The worker stops after a minute.
 		calls        int64
 	}{
-		"a turn":                 {true, false, 0, 3},
-		"a shared turn":          {true, true, 0, 1},
-		"no other stream":        {false, false, 0, 9},
-		"a turn for new workers": {false, true, 0, 4},
-		"a stop":                 {false, false, 58 * time.Second, 3},
-		"a shared stop":          {false, true, 58 * time.Second, 2},
+		"a time slice":                 {true, false, 0, 3},
+		"a shared time slice":          {true, true, 0, 1},
+		"no other stream":              {false, false, 0, 9},
+		"a time slice for new workers": {false, true, 0, 4},
+		"a stop":                       {false, false, 58 * time.Second, 3},
+		"a shared stop":                {false, true, 58 * time.Second, 2},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var calls atomic.Int64

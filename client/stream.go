@@ -231,8 +231,7 @@ type AppendOptions struct {
 // Append appends data to a stream and returns the new tail. If the content type is application/json, data is one
 // message or an array of messages. Without data, Append can only close the stream.
 //
-// Concurrent calls are batched into shared requests if the client uses a credential and connects directly to a
-// Mainstem node.
+// Concurrent calls are batched if the client uses a credential and connects directly to a Mainstem node.
 //
 // Append retries through a failover, and stores the data exactly once. If no node responds in time, or if a retry
 // is rejected before the server can check it for a duplicate, the error matches ErrOutcomeUnknown. Calling Append

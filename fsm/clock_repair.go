@@ -13,8 +13,8 @@ import (
 	"mainstem/stream/subs"
 )
 
-// rewindInterval is the time between two rounds of a Rescheduler.
-const rewindInterval = time.Second
+// rescheduleInterval is the time between two rounds of a Rescheduler.
+const rescheduleInterval = time.Second
 
 // repairClock executes stream.RepairClock. Streams and subscriptions keep their times: the rules read
 // them through stream.ClockRepairs.Adjust, and a Rescheduler reschedules them in small steps.
@@ -24,7 +24,7 @@ func (t *transaction) repairClock() {
 		return
 	}
 	g.ClockRepairs, g.Now = g.ClockRepairs.Then(g.Now, t.proposedAt), t.proposedAt
-	t.sessions.rewind(g.Now, t.batch)
+	t.sessions.limitLastUse(g.Now, t.batch)
 }
 
 // adjust returns the time from which the age of an event with a stored time counts.
@@ -59,7 +59,7 @@ type Rescheduler struct {
 func (r Rescheduler) Run(ctx context.Context) {
 	m := r.Machine
 	var done stream.ClockRepairs
-	m.repeat(ctx, rewindInterval, "repair of the time of the log failed", func() error {
+	m.repeat(ctx, rescheduleInterval, "repair of the time of the log failed", func() error {
 		if m.LogTime() > stream.TimeOf(r.Now()).Add(stream.ClockRepairMin) {
 			// The leader compares the times when it writes an entry, and an idle cluster writes none.
 			if err := r.Submit(ctx, stream.Probe{}); err != nil {

@@ -106,9 +106,9 @@ func (s *sessions) open(id uint64, now stream.Time, b *storage.Batch) {
 	b.PutSession(id, stream.AppendSession(nil, session))
 }
 
-// rewind limits the time of last use of all sessions. It replaces their slots, because loadSessions
+// limitLastUse limits the time of last use of all sessions. It replaces their slots, because loadSessions
 // takes the latest time that it finds.
-func (s *sessions) rewind(now stream.Time, b *storage.Batch) {
+func (s *sessions) limitLastUse(now stream.Time, b *storage.Batch) {
 	for id, session := range s.byID {
 		session.UsedAt = min(session.UsedAt, now)
 		s.byID[id] = session

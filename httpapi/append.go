@@ -190,7 +190,7 @@ func (s *Server) parseAppendCommand(c *request.Context, cmd *stream.Append) (err
 	if cmd.IDs, err = parseMessageIDHeaders(h); err != nil {
 		return err
 	}
-	if err = s.parseAppendCondition(c, cmd); err != nil {
+	if err = s.parseAppendPrecondition(c, cmd); err != nil {
 		return err
 	}
 	if cmd.Checkpoint, err = parseCheckpoint(h); err != nil {

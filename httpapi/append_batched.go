@@ -67,7 +67,7 @@ func (s *Server) appendBatched(c *request.Context) error {
 	if !canShare(c) {
 		return problem.CannotShare
 	}
-	if err := cmp.Or(c.RefuseCondition(), refuseMessageIDs(c.Fields())); err != nil {
+	if err := cmp.Or(c.RefusePrecondition(), refuseMessageIDs(c.Fields())); err != nil {
 		return err
 	}
 	r := &batchedRequest{Context: c, server: s, ticketKey: s.ticketKey()}
@@ -219,7 +219,7 @@ func (r *batchedRequest) parse(p *appendPart, a *appendRequest) (err error) {
 	if a.cmd, incarnation, err = r.parseSender(p); err != nil {
 		return err
 	}
-	a.cmd.If = optionalCondition(stream.Precondition{Incarnation: incarnation})
+	a.cmd.If = optionalPrecondition(stream.Precondition{Incarnation: incarnation})
 	if a.cmd.IDs, err = parseMessageIDs(p.MessageID, p.MessageIDs); err != nil {
 		return err
 	}

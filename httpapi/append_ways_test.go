@@ -253,7 +253,7 @@ func (r wayResponse) result() wayResult {
 	return wayResult{r.status, r.header.Get("Stream-Next-Offset"), r.header.Get("Stream-Next-Index"), problem.Reason}
 }
 
-// part sends an append as the only part of a shared request.
+// part sends an append as the only part of a batched request.
 func (y *way) part(a wayAppend) wayResult {
 	body, err := json.Marshal([]part{{
 		"stream": a.stream, "ticket": y.server.AppendTicket(a.stream, a.header("Producer-Id")), "body": a.body,

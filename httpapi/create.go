@@ -42,7 +42,7 @@ func (s *Server) parseCreate(c *request.Context, by *replica.Writer) (cmd stream
 	if err := refuseMessageIDs(fields); err != nil {
 		return cmd, err
 	}
-	if cmd.Name, cmd.If, err = s.streamAndCondition(c); err != nil {
+	if cmd.Name, cmd.If, err = s.streamAndPrecondition(c); err != nil {
 		return cmd, err
 	}
 	if err := s.replica.CheckNewName(cmd.Name); err != nil {

@@ -16,7 +16,7 @@ import (
 
 // delete responds to DELETE of a stream (§5.4).
 func (s *Server) delete(c *request.Context) error {
-	name, condition, err := s.streamAndCondition(c)
+	name, condition, err := s.streamAndPrecondition(c)
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func writeTail(c *request.Context, out *stream.Outcome) {
 // before an offset. With a lifetime or a retention, it changes what is removed later. With
 // Stream-Labels, it only changes labels. The protocol does not define PATCH, so other servers reject it.
 func (s *Server) patch(c *request.Context) error {
-	name, condition, err := s.streamAndCondition(c)
+	name, condition, err := s.streamAndPrecondition(c)
 	if err != nil {
 		return err
 	}

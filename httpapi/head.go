@@ -13,7 +13,7 @@ import (
 func (s *Server) head(c *request.Context) error {
 	ctx, h := c.Ctx(), c.Response().Header()
 	h[header.Extensions] = s.extensions
-	name, condition, err := s.streamAndCondition(c)
+	name, condition, err := s.streamAndPrecondition(c)
 	if err != nil {
 		return err
 	}

@@ -16,17 +16,17 @@ import (
 // changes a stream carries its condition in its command, so that the check and the change are atomic.
 // If-Unmodified-Since is ignored, because a stream has no Last-Modified (§13.1.4).
 
-// streamAndCondition returns the stream of a request and its condition, which is nil if there is none.
-func (s *Server) streamAndCondition(c *request.Context) (stream.Name, *stream.Precondition, error) {
+// streamAndPrecondition returns the stream of a request and its condition, which is nil if there is none.
+func (s *Server) streamAndPrecondition(c *request.Context) (stream.Name, *stream.Precondition, error) {
 	name, err := c.StreamName()
 	if err != nil {
 		return "", nil, err
 	}
-	condition, err := s.parseCondition(c, name)
-	return name, optionalCondition(condition), err
+	condition, err := s.parsePrecondition(c, name)
+	return name, optionalPrecondition(condition), err
 }
 
-func optionalCondition(c stream.Precondition) *stream.Precondition {
+func optionalPrecondition(c stream.Precondition) *stream.Precondition {
 	if c == (stream.Precondition{}) {
 		return nil
 	}
@@ -34,11 +34,11 @@ func optionalCondition(c stream.Precondition) *stream.Precondition {
 	return &kept
 }
 
-// parseAppendCondition sets the condition of an append. An offset and * need no stream.Precondition, so they are
+// parseAppendPrecondition sets the condition of an append. An offset and * need no stream.Precondition, so they are
 // atomic at each feature level: an append to a missing stream fails anyway, unless a rule lets it create one.
 // performAppend handles the offset of a heartbeat.
-func (s *Server) parseAppendCondition(r *request.Context, cmd *stream.Append) error {
-	c, err := s.parseCondition(r, cmd.Name)
+func (s *Server) parseAppendPrecondition(r *request.Context, cmd *stream.Append) error {
+	c, err := s.parsePrecondition(r, cmd.Name)
 	if c.Match.Kind == stream.OffsetTag {
 		tail := c.Match.Tail
 		cmd.IfMatch = &tail
@@ -46,15 +46,15 @@ func (s *Server) parseAppendCondition(r *request.Context, cmd *stream.Append) er
 	if c.Match.Kind != stream.EntityTag {
 		c.Match = stream.Tag{}
 	}
-	cmd.If = optionalCondition(c)
+	cmd.If = optionalPrecondition(c)
 	return err
 }
 
-// parseCondition returns the condition of a request for a stream.
+// parsePrecondition returns the condition of a request for a stream.
 //
 // A command has one tag for each header. Of a list, the tag that matches the current state decides. The others
 // describe earlier states or other streams, so they cannot become true before the command is applied.
-func (s *Server) parseCondition(c *request.Context, name stream.Name) (condition stream.Precondition, err error) {
+func (s *Server) parsePrecondition(c *request.Context, name stream.Name) (condition stream.Precondition, err error) {
 	r, h := c.Request(), c.Fields()
 	if condition.Incarnation, err = parseIncarnation(h); err != nil {
 		return condition, err
@@ -208,14 +208,14 @@ func parseOffsetTag(text string) (tag stream.Tag, ok bool) {
 	return stream.Tag{Kind: stream.OffsetTag, Tail: at}, err == nil && !from.Now()
 }
 
-// readCondition returns the function that evaluates the condition of a read with its chunk. The ETag of this chunk
+// readPrecondition returns the function that evaluates the condition of a read with its chunk. The ETag of this chunk
 // matches too.
-func readCondition(h http.Header, condition stream.Precondition, t tagging) func(stream.Chunk) error {
+func readPrecondition(h http.Header, condition stream.Precondition, t tagging) func(stream.Chunk) error {
 	return func(chunk stream.Chunk) error {
 		match, own, remaining := h[header.IfMatch], t.chunkETag(&chunk), condition
 		if len(h[header.ExpectedOffset]) == 0 && (matchesETag(match, own) || matchesETag(match, t.codings.of(&chunk).etag(own))) {
 			remaining.Match = stream.Tag{}
 		}
-		return replica.CheckCondition(&remaining, &chunk.Info)
+		return replica.CheckPrecondition(&remaining, &chunk.Info)
 	}
 }

@@ -125,7 +125,7 @@ func (r *readRequest) readFirst() (chunk stream.Chunk, err error) {
 
 func (r *readRequest) parse() error {
 	s, h := r.server, r.Request().Header
-	name, condition, err := s.streamAndCondition(r.Context)
+	name, condition, err := s.streamAndPrecondition(r.Context)
 	if err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (r *readRequest) parse() error {
 		q.IsCached = r.tagging.isCached
 	}
 	if condition != nil {
-		q.Precondition = readCondition(h, *condition, r.tagging)
+		q.Precondition = readPrecondition(h, *condition, r.tagging)
 	}
 	if r.session, err = r.NewSession(); err != nil {
 		return err

@@ -40,7 +40,7 @@ type readPart struct {
 // readShared returns the handler of POST /v1/reads. The arguments are the routes of the single reads.
 func (s *Server) readShared(read, list request.Route) request.Handler {
 	return func(c *request.Context) error {
-		if err := c.RefuseCondition(); err != nil {
+		if err := c.RefusePrecondition(); err != nil {
 			return err
 		}
 		parts, err := readPartsOf(c)

@@ -35,7 +35,7 @@ func (n *Node) watchConditions() {
 		list.WatchCount(conditions.ReplicasDiffer, "%s has found differences between the replicas (%v since its start)", n.scrubber.Differences)
 	}
 	list.Watch(conditions.RunsNotTaken, func() []conditions.Fault { return untakenFaults(n.lastUntaken()) })
-	watchLogTime(list, n.logTimeAhead, n.logTimeRewound)
+	watchLogTime(list, n.logTimeAhead, n.logTimeSetBack)
 	watchSubscriptions(list, n.agreedNow, func() fsm.SubscriptionStats {
 		if !n.isLeader() { // A follower that is behind sees old work.
 			return fsm.SubscriptionStats{}
@@ -45,13 +45,13 @@ func (n *Node) watchConditions() {
 }
 
 // watchLogTime also covers a single node, whose clock cannot be compared with another one.
-func watchLogTime(list *conditions.List, ahead, rewound func() time.Duration) {
+func watchLogTime(list *conditions.List, ahead, setBack func() time.Duration) {
 	list.Watch(conditions.LogTimeAhead, func() []conditions.Fault {
 		d := ahead().Truncate(time.Second)
 		return clusterFault(d > logTimeAheadMax, "the time of the log is %s ahead of the clocks", d)
 	})
 	list.Watch(conditions.LogTimeSetBack, func() []conditions.Fault {
-		d := rewound().Truncate(time.Second)
+		d := setBack().Truncate(time.Second)
 		return clusterFault(d > 0, "the time of the log was %s ahead of the clocks, and was set back in the last hour", d)
 	})
 }

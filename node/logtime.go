@@ -8,8 +8,8 @@ import (
 	"mainstem/stream"
 )
 
-// rewindReportTime is the time for which a metric shows that the time of the log was set back.
-const rewindReportTime = time.Hour
+// repairReportTime is the time for which a metric shows that the time of the log was set back.
+const repairReportTime = time.Hour
 
 // agreedNow returns the time on which the members agree. Everything that is compared with times in
 // the log uses it instead of the clock of this node.
@@ -51,7 +51,7 @@ func (n *Node) registerLogTimeMetrics() {
 			func() float64 { return n.logTimeAhead().Seconds() }),
 		metricset.Gauge("mainstem_log_time_rewound_seconds",
 			"Time by which the log was set back, for one hour after this step, and otherwise 0.",
-			func() float64 { return n.logTimeRewound().Seconds() }))
+			func() float64 { return n.logTimeSetBack().Seconds() }))
 }
 
 func (n *Node) logTimeAhead() time.Duration {
@@ -62,9 +62,9 @@ func (n *Node) logTimeAhead() time.Duration {
 	return max(0, time.UnixMilli(int64(n.Machine.LogTime())).Sub(now.Truncate(time.Millisecond)))
 }
 
-func (n *Node) logTimeRewound() time.Duration {
+func (n *Node) logTimeSetBack() time.Duration {
 	r := n.Engine.Globals().ClockRepairs
-	if stream.TimeOf(n.agreedNow()) > r.To.Add(rewindReportTime) {
+	if stream.TimeOf(n.agreedNow()) > r.To.Add(repairReportTime) {
 		return 0
 	}
 	return time.UnixMilli(int64(r.From)).Sub(time.UnixMilli(int64(r.To)))

@@ -362,7 +362,7 @@ func TestTruncatedEncodingsAreErrors(t *testing.T) {
 			}
 			for n := range b {
 				// The envelope has the length of a command.
-				isOptional := name == "command" && slices.Contains([]byte{tagCondition, tagLabels, tagCloseReason, tagSealedFolder, tagMessageIDs,
+				isOptional := name == "command" && slices.Contains([]byte{tagPrecondition, tagLabels, tagCloseReason, tagSealedFolder, tagMessageIDs,
 					tagOwnLifetime}, b[n])
 				if err := decode(b[:n:n]); err == nil && !isOptional {
 					t.Fatalf("%s %x: accepted with %d bytes", name, b, n)

@@ -153,7 +153,7 @@ func decodeCommand(d decoder) (Command, error) {
 		return nil, fmt.Errorf("stream: this version of mainstem does not support command kind %d; "+
 			"start the version that wrote it, or upgrade this node", k)
 	}
-	if d.hasTag(tagCondition) {
+	if d.hasTag(tagPrecondition) {
 		precondition := d.precondition()
 		if c = WithPrecondition(c, &precondition); c == nil {
 			d.fail()

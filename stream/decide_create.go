@@ -134,7 +134,7 @@ func (d *decision) recreate(c Create, s *State) (Outcome, *Rejection) {
 	if s.SoftDeleted {
 		return Outcome{}, cmp.Or(c.If.checkState(nil), &Rejection{Code: PathSoftDeleted})
 	}
-	if rej := d.checkCondition(c.If, s); rej != nil {
+	if rej := d.checkPrecondition(c.If, s); rej != nil {
 		return Outcome{}, rej
 	}
 	difference := c.mismatch(s)

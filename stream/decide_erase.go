@@ -48,7 +48,7 @@ func (d *decision) erase(c Erase) (Outcome, *Rejection) {
 	case !s.SoftDeleted:
 		return Outcome{}, &Rejection{Code: NotDeleted}
 	}
-	if rej := d.checkCondition(c.If, s); rej != nil {
+	if rej := d.checkPrecondition(c.If, s); rej != nil {
 		return Outcome{}, rej
 	}
 	next := *s

@@ -134,7 +134,7 @@ func checkAppend(b []byte, level byte) error {
 	if l := d.ownLifetime(); l != nil {
 		required, inRange = max(required, AppendLifetimeFeatureLevel), inRange && Policy{Lifetime: *l}.isInRange()
 	}
-	if d.hasTag(tagCondition) {
+	if d.hasTag(tagPrecondition) {
 		d.precondition()
 		required = max(required, PreconditionsFeatureLevel)
 	}

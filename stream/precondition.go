@@ -102,11 +102,11 @@ func (d *decision) matching(name Name, c *Precondition) (*State, *Rejection) {
 	if rej != nil {
 		return nil, rej
 	}
-	return s, d.checkCondition(c, s)
+	return s, d.checkPrecondition(c, s)
 }
 
-// checkCondition is checkState with the rules of the current feature level.
-func (d *decision) checkCondition(c *Precondition, s *State) *Rejection {
+// checkPrecondition is checkState with the rules of the current feature level.
+func (d *decision) checkPrecondition(c *Precondition, s *State) *Rejection {
 	if d.isReplaced(c, s) {
 		return &Rejection{Code: Replaced}
 	}
@@ -171,11 +171,11 @@ func WithPrecondition(cmd Command, precondition *Precondition) Command {
 	return nil
 }
 
-// tagCondition begins the Precondition, which is the last optional field of a command.
-const tagCondition = 32
+// tagPrecondition begins the Precondition, which is the last optional field of a command.
+const tagPrecondition = 32
 
 func appendPrecondition(b []byte, c *Precondition) []byte {
-	b = binary.AppendUvarint(append(b, tagCondition), c.Incarnation)
+	b = binary.AppendUvarint(append(b, tagPrecondition), c.Incarnation)
 	for _, t := range [...]Tag{c.Match, c.NoneMatch} {
 		b = append(b, byte(t.Kind))
 		if t.Kind < OffsetTag {

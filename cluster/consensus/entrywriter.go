@@ -116,7 +116,7 @@ func (w *entryWriter) send(b *batch) {
 		b.fail(err)
 	case isAhead(w.machine.LogTime(), at):
 		go func() {
-			if err := w.rewindIfAhead(at); err != nil {
+			if err := w.repairClockIfAhead(at); err != nil {
 				b.fail(err)
 				return
 			}
@@ -240,9 +240,9 @@ func (w *entryWriter) agreedTime(envelopes [][]byte) (stream.Time, error) {
 
 func isAhead(logTime, at stream.Time) bool { return at.Add(stream.ClockRepairMin) < logTime }
 
-// rewindIfAhead sets the time of the log back to at, if it is ahead of the clocks of most members.
+// repairClockIfAhead sets the time of the log back to at, if it is ahead of the clocks of most members.
 // This happens before the next entry, whose streams could otherwise expire at once.
-func (w *entryWriter) rewindIfAhead(at stream.Time) error {
+func (w *entryWriter) repairClockIfAhead(at stream.Time) error {
 	logTime := w.machine.LogTime()
 	if !isAhead(logTime, at) {
 		return nil

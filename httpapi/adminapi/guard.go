@@ -37,7 +37,7 @@ func (g Guard) protect(a access, next http.Handler, log *slog.Logger) http.Handl
 	if a == everyone {
 		return next
 	}
-	next = refuseConditions(next)
+	next = refusePreconditions(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if a == adminsIfAccessControl && !g.Clients.Required() {
 			next.ServeHTTP(w, r)
@@ -47,9 +47,9 @@ func (g Guard) protect(a access, next http.Handler, log *slog.Logger) http.Handl
 	})
 }
 
-func refuseConditions(next http.Handler) http.Handler {
+func refusePreconditions(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if detail := problem.UnsupportedCondition(r); detail != "" {
+		if detail := problem.UnsupportedPrecondition(r); detail != "" {
 			problem.BadRequest(w, r, detail)
 			return
 		}

@@ -137,7 +137,7 @@ func parseFolder(values url.Values, name string) (prefix string, streams stream.
 // Delete responds to DELETE /v1/streams. It handles one page, and a repeated request does no harm.
 func (a *API) Delete(c *request.Context) error {
 	ctx := c.Ctx()
-	if err := c.RefuseCondition(); err != nil {
+	if err := c.RefusePrecondition(); err != nil {
 		return err
 	}
 	d, err := a.parseFolderDeletion(c.Request())

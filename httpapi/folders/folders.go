@@ -56,7 +56,7 @@ func NeedsList(c *request.Context) ([]request.Permission, error) {
 
 // List responds to GET. The listing does not contain deleted streams that forks still use.
 func (a *API) List(c *request.Context) error {
-	if err := c.RefuseCondition(); err != nil {
+	if err := c.RefusePrecondition(); err != nil {
 		return err
 	}
 	q, err := a.parseListQuery(c.Request())

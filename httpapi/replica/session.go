@@ -142,7 +142,7 @@ func (s *Session) Info(ctx context.Context, name stream.Name, condition *stream.
 	if err := s.confirmNotExpired(ctx, name, &info); err != nil {
 		return info, err
 	}
-	return info, CheckCondition(condition, &info)
+	return info, CheckPrecondition(condition, &info)
 }
 
 // Resolve returns the offset of a position in the current state of a stream.

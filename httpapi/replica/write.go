@@ -150,8 +150,8 @@ func submitError(err error) error {
 	return problem.NotWritten.Wrap(err)
 }
 
-// CheckCondition returns an error if a condition is false. condition can be nil, and info is nil for a missing stream.
-func CheckCondition(condition *stream.Precondition, info *stream.Info) error {
+// CheckPrecondition returns an error if a condition is false. condition can be nil, and info is nil for a missing stream.
+func CheckPrecondition(condition *stream.Precondition, info *stream.Info) error {
 	if condition == nil {
 		return nil
 	}

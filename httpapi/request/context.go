@@ -228,9 +228,9 @@ func (c *Context) SetStaleness(session *replica.Session) {
 	h[header.Staleness] = []string{strconv.FormatInt(age.Milliseconds(), 10)}
 }
 
-// RefuseCondition returns an error if a request that cannot evaluate conditions has one.
-func (c *Context) RefuseCondition() error {
-	if detail := problem.UnsupportedCondition(c.request); detail != "" {
+// RefusePrecondition returns an error if a request that cannot evaluate conditions has one.
+func (c *Context) RefusePrecondition() error {
+	if detail := problem.UnsupportedPrecondition(c.request); detail != "" {
 		return problem.Malformed.Text(detail)
 	}
 	return nil

@@ -52,7 +52,7 @@ func (c *Context) writeError(err error) {
 	h := c.response.Header()
 	if rejection, ok := errors.AsType[*stream.Rejection](err); ok {
 		setRejectionHeaders(h, rejection)
-		err = cmp.Or(c.explainLocalRead(rejection), c.explainCondition(rejection), err)
+		err = cmp.Or(c.explainLocalRead(rejection), c.explainPrecondition(rejection), err)
 	}
 	refusal := c.refusalOf(err)
 	refusal.SetRetryAfter(h)
@@ -107,9 +107,9 @@ func (c *Context) explainLocalRead(rejection *stream.Rejection) error {
 	return nil
 }
 
-// explainCondition returns the error for a rejection whose usual form does not suit Stream-Expected-Offset or
+// explainPrecondition returns the error for a rejection whose usual form does not suit Stream-Expected-Offset or
 // Stream-Incarnation, and otherwise nil.
-func (c *Context) explainCondition(rejection *stream.Rejection) error {
+func (c *Context) explainPrecondition(rejection *stream.Rejection) error {
 	switch h := c.request.Header; {
 	case rejection.Code == stream.TailMoved && len(h[header.ExpectedOffset]) > 0:
 		return problem.UnexpectedOffset

@@ -62,7 +62,7 @@ func (c *Context) startLog() {
 	var recording trace.Span
 	if cfg.Tracer != nil && !c.Operation.isAuxiliary() {
 		ctx := r.Context()
-		if c.route != nil { // The span of a part belongs to that of its shared request.
+		if c.route != nil { // The span of a part belongs to that of its batched request.
 			ctx = propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(r.Header))
 		}
 		ctx, span := cfg.Tracer.Start(ctx, operationNames[c.Operation], trace.WithSpanKind(trace.SpanKindServer))

@@ -205,11 +205,11 @@ func IsDelay(err error) bool {
 	return k.IsLimit() && k.Status == http.StatusTooManyRequests
 }
 
-// Part is one append in a shared request.
+// Part is one append in a batched request.
 type Part struct {
 	Stream    string // the name as the client has escaped it
 	BodyBytes int
-	IsFirst   bool // The shared request has counted as a request in its place.
+	IsFirst   bool // The batched request has counted as a request in its place.
 	Keeper    admit.Keeper
 }
 

@@ -49,7 +49,7 @@ type fetch struct {
 	// waited is the time before the last command. The worker adds it to the time of its request to find the start of its leases.
 	waited time.Duration
 
-	turn          *turn
+	queue         *fetchQueue
 	worker        *subs.Worker // in the local database
 	workerChanged func() bool
 	enqueue       func(subs.Demand)
@@ -85,8 +85,8 @@ func (a *API) fetch(c *request.Context, _ subs.ID) (err error) {
 func (f *fetch) run(wait time.Duration) (err error) {
 	changed, workerChanged, enqueue, stop := f.Groups.WatchGroup(f.sub.Number, f.cmd.Worker)
 	defer stop()
-	f.workerChanged, f.enqueue, f.turn = workerChanged, enqueue, f.turns.join(f.sub.Number)
-	defer f.turns.leave(f.sub.Number)
+	f.workerChanged, f.enqueue, f.queue = workerChanged, enqueue, f.queues.join(f.sub.Number)
+	defer f.queues.leave(f.sub.Number)
 
 	f.cmd.HasYielded = wait < yieldTime && len(f.cmd.Acks) == 0 // Such a worker yields between its requests.
 	mustPropose, err := f.mustPropose()
@@ -174,16 +174,16 @@ func (f *fetch) leaseInTurn(sub *subs.Subscription) (pause time.Duration, err er
 		return pause, nil
 	}
 	select {
-	case f.turn.taken <- struct{}{}:
-		defer func() { <-f.turn.taken }()
+	case f.queue.taken <- struct{}{}:
+		defer func() { <-f.queue.taken }()
 	case <-f.c.Ctx().Done():
 		return 0, nil
 	}
-	if sub, err = f.current(); err != nil || sub.Group.Version < f.turn.version || !f.mayLease(f.offer(sub)) {
+	if sub, err = f.current(); err != nil || sub.Group.Version < f.queue.version || !f.mayLease(f.offer(sub)) {
 		return 0, err
 	}
 	err = f.propose(false)
-	f.turn.version = max(f.turn.version, f.out.Version)
+	f.queue.version = max(f.queue.version, f.out.Version)
 	return 0, err
 }
 
@@ -287,33 +287,33 @@ func (f *fetch) shareBeside(idle int, sub *subs.Subscription, kept int) int {
 	return max((int(sub.ReadyLinks())+len(f.cmd.Acks)+idle)/(idle+1)-kept, 0)
 }
 
-// turn lets the waiting requests of one subscription propose one after the other. One message then causes one command on each
+// fetchQueue lets the waiting requests of one subscription propose one after the other. One message then causes one command on each
 // node, however many workers wait.
-type turn struct {
+type fetchQueue struct {
 	taken    chan struct{}
-	version  uint64 // of the group after the last turn; guarded by taken
-	requests int    // guarded by turns.mu
+	version  uint64 // of the group after the last proposal; guarded by taken
+	requests int    // guarded by fetchQueues.mu
 }
 
-type turns struct {
+type fetchQueues struct {
 	mu       sync.Mutex
-	byNumber map[uint64]*turn
+	byNumber map[uint64]*fetchQueue
 }
 
-func (t *turns) join(number uint64) *turn {
+func (t *fetchQueues) join(number uint64) *fetchQueue {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.byNumber == nil {
-		t.byNumber = map[uint64]*turn{}
+		t.byNumber = map[uint64]*fetchQueue{}
 	}
 	if t.byNumber[number] == nil {
-		t.byNumber[number] = &turn{taken: make(chan struct{}, 1)}
+		t.byNumber[number] = &fetchQueue{taken: make(chan struct{}, 1)}
 	}
 	t.byNumber[number].requests++
 	return t.byNumber[number]
 }
 
-func (t *turns) leave(number uint64) {
+func (t *fetchQueues) leave(number uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.byNumber[number].requests--; t.byNumber[number].requests == 0 {

@@ -94,7 +94,7 @@ type API struct {
 	Quota     subs.Quota // of a client without the permission admin
 
 	growing growingUsers
-	turns   turns
+	queues  fetchQueues
 	sent    sentBounds
 }
 
@@ -113,7 +113,7 @@ func (a *API) ServeOnly(action string) request.Handler {
 
 // Serve serves all requests to the subscription API.
 func (a *API) Serve(c *request.Context) error {
-	if err := c.RefuseCondition(); err != nil {
+	if err := c.RefusePrecondition(); err != nil {
 		return err
 	}
 	if a.Subscriptions == nil || a.Webhooks == nil {

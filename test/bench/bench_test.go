@@ -85,7 +85,7 @@ func runScript(t *testing.T, s section, rounds int) {
 	t.Log(output(t, output(t, "sdk/js/setup.sh", "node"), args...))
 }
 
-// selectedSections returns the sections that the flag -sections names.
+// selectedSections returns the sections that the flag -bench-sections names.
 func selectedSections(t *testing.T) []section {
 	pattern, err := regexp.Compile("(?i)^(" + strings.ReplaceAll(*sectionPattern, "_", " ") + ")")
 	if err != nil {

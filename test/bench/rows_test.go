@@ -13,7 +13,7 @@ type section struct {
 	title, text string
 	columns     bool // Each value has its own column. All rows have the same values.
 	variants    bool // The servers are forms of Mainstem, and the ratios compare each with the first one.
-	onRequest   bool // Only the flag -sections selects it.
+	onRequest   bool // Only the flag -bench-sections selects it.
 	rows        []row
 
 	// check runs before the rows, which are not measured if it fails.

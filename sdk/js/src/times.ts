@@ -76,7 +76,7 @@ export const consumerTimes = {
   /** Running handlers get this time to finish before a fetch, so that one request acknowledges them all. */
   lingerMs: 3,
   /** A shared worker gives a stream back after this time, so that a new worker can get it. */
-  turnMs: 5000,
+  sliceMs: 5000,
   /** An idle fetch waits this long for work, which is below the idle timeout of common proxies. */
   waitMs: 20_000,
   /** The token of a wake is valid for a day, so a consumer that is always busy ends its wake after this time. */

@@ -33,7 +33,7 @@ PAUSES = """
 OTHERS = """
     forbidden_pause signature_age_max keys_age_max keys_age_min writer_pause slot part_slot slot_wait_max collect
     sharing unshared unshared_max ticket defer conflict partial missing_run signal_age_max last_send thread_exit
-    preview ack consumer wake_max place ask crowded model_gap_max linger fetch_wait grace shared_turn
+    preview ack consumer wake_max place ask crowded model_gap_max linger fetch_wait grace shared_slice
 """.split()  # noqa: SIM905
 # The nodes or the options of the package depend on these, so `scale` skips them.
 FIXED = ["poll_max", "claim", "early_stop", "lease_spare", "upload", "file_spare", "forever", "renewal_max"]

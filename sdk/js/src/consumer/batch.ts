@@ -108,8 +108,8 @@ export class LeasedBatch {
     } catch (error) {
       if (!this.isCancelled) this.#fail(error)
     }
-    const turns = this.#failure ? 1 : (performance.now() - this.startedAt) / times.beatMs
-    this.#consumer.pace.record(this.next - this.grant.index, turns)
+    const slices = this.#failure ? 1 : (performance.now() - this.startedAt) / times.beatMs
+    this.#consumer.pace.record(this.next - this.grant.index, slices)
     this.end()
   }
 
@@ -146,7 +146,7 @@ export class LeasedBatch {
     const { grant, owner } = this
     const { stream, index: first } = grant
     const { connection, handler, timeoutMs, streamsPerCall } = this.#consumer
-    const { turnMs, finishesAppends } = owner.policy
+    const { sliceMs, finishesAppends } = owner.policy
     while (owner.slots.hasStray(stream)) {
       await sleep(times.momentMs)
       if (this.isCancelled || owner.isWindingDown) return
@@ -158,8 +158,8 @@ export class LeasedBatch {
     let pausedAt = first
     for (let now = performance.now(); this.next < end && !this.isCancelled && !owner.isPaused;) {
       const index = this.next
-      const isTurnOver = index > first && now - this.startedAt > (owner.hasBacklog ? times.beatMs : turnMs)
-      if ((owner.isWindingDown || isTurnOver) && !isFinishing) {
+      const isSliceOver = index > first && now - this.startedAt > (owner.hasBacklog ? times.beatMs : sliceMs)
+      if ((owner.isWindingDown || isSliceOver) && !isFinishing) {
         if (!finishesAppends || index === first) return
         isFinishing = true
         end = await endOfAppend(connection, stream, index, end, this.#readSignal).catch(() => index)

@@ -6,7 +6,7 @@ export interface Policy {
   /** The fields that select this mode in a fetch request. */
   fields: { exclusive: boolean; token?: string }
   /** A batch gives its stream back after this time, even if no other stream is waiting. */
-  turnMs: number
+  sliceMs: number
   /** Whether a batch that ends early first finishes its current append. */
   finishesAppends: boolean
   /** Whether a call that outlasts its lease still blocks its stream, its slot and the worker's return. */
@@ -20,7 +20,7 @@ export interface Policy {
 export function exclusivePolicy({ concurrency, timeoutMs }: Consumer): Policy {
   return {
     fields: { exclusive: true },
-    turnMs: Infinity,
+    sliceMs: Infinity,
     finishesAppends: true,
     awaitsStrays: !timeoutMs,
     isPersistent: true,
@@ -31,7 +31,7 @@ export function exclusivePolicy({ concurrency, timeoutMs }: Consumer): Policy {
 export function sharedPolicy(): Policy {
   return {
     fields: { exclusive: false },
-    turnMs: consumerTimes.turnMs,
+    sliceMs: consumerTimes.sliceMs,
     finishesAppends: false,
     awaitsStrays: false,
     isPersistent: true,

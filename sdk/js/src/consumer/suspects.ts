@@ -4,7 +4,7 @@ const streamsMax = 10_000
 
 /**
  * Has a range of suspect messages for each stream, by its key prefix. A range outlasts its lease, because a retry
- * delay or the end of a turn can interrupt the search. Another worker starts its own.
+ * delay or the end of a time slice can interrupt the search. Another worker starts its own.
  */
 export class Suspects {
   readonly #ranges = new Map<string, { from: number; end: number; size: number }>()

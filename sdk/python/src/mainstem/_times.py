@@ -50,7 +50,7 @@ ACK_SECONDS = 0.25
 # acknowledgement.
 CONSUMER_SECONDS = 1.0
 # A shared worker gives a stream back after this time, so that a new worker can get it.
-SHARED_TURN_SECONDS = 5.0
+SHARED_SLICE_SECONDS = 5.0
 # Running handlers get this time to finish before a fetch, so that one request acknowledges them all.
 LINGER_SECONDS = 0.003
 # An idle fetch waits this long for work, which is below the idle timeout of common proxies.

@@ -154,8 +154,8 @@ class LeasedBatch:
                 self._fail(error)
             elif isinstance(error, Exception) and self._owner.policy.awaits_strays:
                 self._owner.consumer.report(error, self._call)
-        turns = 1 if self._failure else (time.monotonic() - self.started_at) / _times.CONSUMER_SECONDS
-        self._owner.consumer.pace.record(self.next - self.grant["index"], turns)
+        slices = 1 if self._failure else (time.monotonic() - self.started_at) / _times.CONSUMER_SECONDS
+        self._owner.consumer.pace.record(self.next - self.grant["index"], slices)
         self._task = None
         self.end()
 
@@ -171,7 +171,7 @@ class LeasedBatch:
         owner, consumer, grant, first = self._owner, self._owner.consumer, self.grant, self.next
         end = min(first + len(messages), grant["next_index"])
         is_finishing, paused_at, yield_at = False, first, self.started_at + _times.CONSUMER_SECONDS
-        share_at = self.started_at + owner.policy.turn_seconds
+        share_at = self.started_at + owner.policy.slice_seconds
         while (index := self.next) < end and not (self.is_cancelled or owner.is_paused):
             now = time.monotonic()
             is_turn_over = now > yield_at and index > first and (owner.has_backlog() or now > share_at)

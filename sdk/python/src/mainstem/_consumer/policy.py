@@ -19,7 +19,7 @@ class StopCondition(NamedTuple):
 class Policy:
     is_exclusive: bool
     # A batch gives its stream back after this time, even if no other stream is waiting.
-    turn_seconds: float
+    slice_seconds: float
     # A batch that ends early first finishes its current append.
     finishes_appends: bool
     # A call that outlasts its lease is not cancelled, and still blocks its stream, its slot and the worker's return.
@@ -35,14 +35,14 @@ def consume_policy(consumer: Consumer) -> Policy:
     if consumer.is_shared:
         return Policy(
             is_exclusive=False,
-            turn_seconds=_times.SHARED_TURN_SECONDS,
+            slice_seconds=_times.SHARED_SLICE_SECONDS,
             finishes_appends=False,
             awaits_strays=False,
             may_hand_over=lambda _: True,
         )
     return Policy(
         is_exclusive=True,
-        turn_seconds=inf,
+        slice_seconds=inf,
         finishes_appends=True,
         awaits_strays=consumer.timeout is None,
         may_hand_over=lambda worker: not worker.is_busy or (worker.is_hung and consumer.concurrency > 1),

@@ -2,9 +2,9 @@ package problem
 
 import "net/http"
 
-// UnsupportedCondition returns the detail of the error for a request with a condition, or "" if it has none. It is
+// UnsupportedPrecondition returns the detail of the error for a request with a condition, or "" if it has none. It is
 // for everything but streams. A change that ignored its condition could destroy what the client has not seen.
-func UnsupportedCondition(r *http.Request) string {
+func UnsupportedPrecondition(r *http.Request) string {
 	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
 	needsResource := isRead || r.Method == http.MethodDelete || r.Method == http.MethodPatch
 	for _, name := range [...]string{"If-Match", "If-None-Match", "Stream-Expected-Offset", "Stream-Incarnation"} {
