@@ -59,6 +59,31 @@ func TestDefaultsFillWhatTheRequestOmits(t *testing.T) {
 	}
 }
 
+// This finds two mistakes with a new field: a copy of the policy that is stored without it, and a level that hides its own.
+func TestEachFieldOfThePolicyIsStoredAndHasItsLevel(t *testing.T) {
+	samples := map[reflect.Type]any{reflect.TypeFor[Lifetime](): ttl(t, 5), reflect.TypeFor[Retention](): Retention{5, 5},
+		reflect.TypeFor[bool](): true}
+	for field := range reflect.TypeFor[Policy]().Fields() {
+		c, sample := text("s", ""), samples[field.Type]
+		if sample == nil {
+			sample = 1
+		}
+		reflect.ValueOf(&c.Policy).Elem().FieldByIndex(field.Index).Set(reflect.ValueOf(sample).Convert(field.Type))
+		r := newReplica(t)
+		r.must(ruled(c))
+		s := r.streams["s"]
+		if stored, err := DecodeState(AppendState(nil, s)); err != nil || stored.Policy != s.Policy || stored.requested() != s.requested() {
+			t.Errorf("%s: a restart changes %+v, requested as %+v, to %+v, requested as %+v; %v",
+				field.Name, s.Policy, s.requested(), stored.Policy, stored.requested(), err)
+		}
+		labelled := c
+		labelled.Labels = "a=1"
+		if alone, got := RequiredFeatureLevel(c), RequiredFeatureLevel(labelled); got < alone {
+			t.Errorf("%s needs feature level %d, but only %d beside labels", field.Name, alone, got)
+		}
+	}
+}
+
 func TestNewRuleLeavesAnExistingStream(t *testing.T) {
 	r := newReplica(t)
 	r.must(text("s", ""))
