@@ -74,6 +74,7 @@ func TestRecordedFrameworksWork(t *testing.T) {
 }
 
 func TestReadersGetTheWillOfAKilledWriter(t *testing.T) {
+	const lease = 5 * time.Second // of the examples
 	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Busy)
 	s := startBehindHAProxy(t)
@@ -87,6 +88,7 @@ func TestReadersGetTheWillOfAKilledWriter(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Logf("%s: the stream ended %v after the kill", name, took)
+		harness.CheckRatio(t, "the will with "+name, took, lease, 1.2)
 	}
 }
 

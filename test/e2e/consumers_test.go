@@ -229,6 +229,6 @@ func TestWaitingTimersCostAnIdleNodeNothing(t *testing.T) {
 	t.Logf("%d timers: %.2f s of CPU time in an idle %v (%.2f without), %.0f MiB, and %.2f s for %d orders (%.2f without)",
 		*timerCount, idleWith, window, idleWithout, resident/(1<<20), drainWith, orders, drainWithout)
 	if idleWith > 1.2*idleWithout+0.05 || resident > memoryMax || calls.Load() != called {
-		t.Errorf("the timers are not idle; the handler was called %d more times", calls.Load()-called)
+		t.Errorf("the timers need too much CPU time or memory, or have called the handler: %d calls", calls.Load()-called)
 	}
 }

@@ -45,6 +45,7 @@ func TestFailoverTime(t *testing.T) {
 	slices.Sort(gaps)
 	t.Logf("longest times without an acknowledgement after %d kills of the leader: median %v, max %v, all %v",
 		*failovers, gaps[len(gaps)/2], gaps[len(gaps)-1], gaps)
+	harness.CheckRatio(t, "the slowest failover", gaps[len(gaps)-1], harness.HeartbeatTimeout, 10)
 }
 
 // TestFrozenLeaderReturnsNoOldData pauses the leader under load until the cluster has a new one,

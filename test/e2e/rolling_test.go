@@ -38,6 +38,7 @@ func TestRollingRestart(t *testing.T) {
 			gap := l.Gap.Longest()
 			t.Logf("round %d, %s (leader %v): stopped in %v, ready after %v, longest time without an acknowledgement %v (goal %v)",
 				round+1, n.ID, leader, stopped.Round(time.Millisecond), ready.Round(time.Millisecond), gap, gapGoal)
+			harness.CheckRatio(t, "a pause of the appends", gap, harness.HeartbeatTimeout, 4)
 		}
 	}
 	l.Finish()

@@ -17,7 +17,7 @@ import (
 const (
 	shutdownTimeout = 30 * time.Second // as documented
 	// A node waits for other nodes only during a part of this time.
-	shutdownTimeoutArg = "10s"
+	shortShutdownTimeout = 10 * time.Second
 )
 
 func TestShutdownSingleNode(t *testing.T) {
@@ -28,12 +28,14 @@ func TestShutdownSingleNode(t *testing.T) {
 
 func TestShutdownLeader(t *testing.T) {
 	harness.Parallel(t, harness.Waiting)
-	c := harness.StartCluster(t, 3, "--long-poll-timeout", "10m", "--shutdown-timeout", shutdownTimeoutArg)
+	c := harness.StartCluster(t, 3, "--long-poll-timeout", "10m", "--shutdown-timeout", shortShutdownTimeout.String())
 	testShutdown(t, c, (*harness.Cluster).Leader)
 	for _, n := range c.Nodes { // the last nodes stop without a quorum
 		start := time.Now()
 		n.Stop()
-		t.Logf("%s stopped in %v", n.ID, time.Since(start).Round(time.Millisecond))
+		took := time.Since(start).Round(time.Millisecond)
+		t.Logf("%s stopped in %v", n.ID, took)
+		harness.CheckRatio(t, "the stop of "+n.ID, took, shortShutdownTimeout, 1.2)
 	}
 }
 
