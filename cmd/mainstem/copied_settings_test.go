@@ -92,6 +92,27 @@ func TestACopyWithoutTheMarkOfItsWillIsReported(t *testing.T) {
 	}
 }
 
+func TestARepeatedCopyWarnsOfAnotherLifetime(t *testing.T) {
+	tiers.Require(t, tiers.CI)
+	const warning = "s keeps its lifetime and retention on the target"
+	_, from := dev(t)
+	streamRequest(t, "PUT", from+"/s", "a", "Stream-TTL", "3600", "Stream-TTL-After-Close", "600")
+	open := copyCommands(t, from)
+	streamRequest(t, "POST", from+"/s", "", "Stream-Closed", "true")
+	closed := copyCommands(t, from)
+	streamRequest(t, "PATCH", from+"/s", "", "Stream-TTL", "none")
+	kept := copyCommands(t, from)
+	for _, kind := range []string{"import", "restore"} {
+		_, to := dev(t)
+		for _, command := range [][]string{open[kind], open[kind], closed[kind], closed[kind]} {
+			if _, notes, code := tool(t, to, "", append(command, "--url", to)...); code != 0 || strings.Contains(notes, warning) {
+				t.Fatalf("%q: exit %d, %s", command, code, notes)
+			}
+		}
+		works(t, to, "", warning, append(kept[kind], "--url", to)...)
+	}
+}
+
 // listedProperties returns the listing of a server, without the members in notCopied.
 func listedProperties(t *testing.T, base string) []map[string]any {
 	t.Helper()

@@ -15,7 +15,7 @@ func (s Stream) Compare(ctx context.Context, target *client.Client) (isIncomplet
 }
 
 // Complete is Compare, and adds what is missing. It calls permit before each change, and returns the tail. The stream keeps its
-// lifetime and its retention. It keeps any labels that it has, unless Complete closes it.
+// lifetime and its retention, which can be newer than those of s. It keeps any labels that it has, unless Complete closes it.
 func (s Stream) Complete(ctx context.Context, target *client.Client, permit func() error) (tail string, wasIncomplete bool, err error) {
 	return s.complete(ctx, target, permit)
 }
@@ -59,6 +59,7 @@ func (s Stream) complete(ctx context.Context, target *client.Client, permit func
 		return "", false, existsError(s.Name, " as a complete stream, although the writer of the original has failed")
 	case c.existing.Closed:
 		end.reportLosses(c.existing, s.Losses)
+		s.comparePolicy(c.existing)
 		return c.targetOffset, false, nil
 	}
 	if end.Closed { // The labels of an earlier copy can describe a writer that has ended since.
@@ -70,7 +71,24 @@ func (s Stream) complete(ctx context.Context, target *client.Client, permit func
 		})
 	}
 	if err == nil && end.Closed {
-		err = change(func() error { return end.close(ctx, target, s.Name, c.targetOffset, s.Losses) })
+		err = change(func() error {
+			if err := end.close(ctx, target, s.Name, c.targetOffset, s.Losses); err != nil {
+				return err
+			}
+			if closed, err := target.Head(ctx, s.Name); err == nil { // The close can have replaced the lifetime.
+				s.comparePolicy(closed)
+			}
+			return nil
+		})
+	} else {
+		s.comparePolicy(c.existing)
 	}
 	return c.targetOffset, isIncomplete, err
+}
+
+// comparePolicy warns if an existing stream expires or is trimmed differently from s.
+func (s Stream) comparePolicy(existing client.Info) {
+	if showsPolicy(existing) && policyOf(existing) != policyIn(s.Options) {
+		s.Losses.Report(otherPolicy, s.Name)
+	}
 }

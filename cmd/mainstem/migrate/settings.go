@@ -52,8 +52,12 @@ type policy struct {
 	retentionBytes int64
 }
 
-func policyOf(info client.Info) (p policy) {
+func policyOf(info client.Info) policy {
 	o, _ := CopyOptions("", "", settingsOf(info)) // An invalid expiry time counts as none.
+	return policyIn(o)
+}
+
+func policyIn(o client.CreateOptions) (p policy) {
 	if !o.ExpiresAt.IsZero() {
 		p.lifetime.expiresAtMillis = o.ExpiresAt.UnixMilli()
 	}
