@@ -72,6 +72,11 @@ case $TIER in # A low-priority suite may finish last, so the limit covers a whol
   *) echo "TIER is $TIER; use quick, ci, release or soak" >&2; exit 2 ;;
 esac
 
+known=" $(test/suite.sh) check-go check-js check-python "
+for suite in $suites; do
+  [[ $known = *" $suite "* ]] || { echo "there is no suite $suite; use one of:$known" >&2; exit 2; }
+done
+
 # The suites that start clients in other languages need their packages.
 if [ "$TIER" = quick ]; then
   test/conformance/setup.sh || exit

@@ -88,8 +88,5 @@ case $suite in
   python) sdk/python/run.sh pytest -q "$@" ;;
   python-versions) sdk/python/run.sh ./versions.sh "$@" ;;
   check-*) make --no-print-directory "$suite" ;;
-  *)
-    [[ " $folders " = *" $suite "* ]] || { echo "there is no suite $suite; use one of: $(test/suite.sh)" >&2; exit 2; }
-    folder "$suite" "$@"
-    ;;
+  *) folder "$suite" "$@" ;;
 esac

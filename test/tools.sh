@@ -7,6 +7,7 @@ cd "$(dirname "$0")"
 PATH=$PATH:/usr/sbin:/sbin
 
 tier=${1:-}
+[[ $tier =~ ^(|ci|release|soak)$ ]] || { echo "TIER is $tier; use ci or release. The quick tier needs no tools" >&2; exit 2; }
 missing=()
 need() { command -v "$1" >/dev/null || missing+=("${2:-$1}"); } # PROGRAM [PACKAGE]
 for program in curl gcc haproxy nginx openssl python3 redis-server ruby strace zsh; do need $program; done
