@@ -62,7 +62,9 @@ func (p JournalPage) Changes() ([]stream.LastAppendChange, error) {
 }
 
 // MayHave is false if the page lacks a producer. It is much faster than Changes.
-func (p JournalPage) MayHave(producer string) bool { return bytes.Contains(p.changes, []byte(producer)) }
+func (p JournalPage) MayHave(producer string) bool {
+	return bytes.Contains(p.changes, []byte(producer))
+}
 
 // PutJournalPage replaces the page whose number is lower by JournalPages. changes come from stream.AppendLastAppendChange.
 func (b *Batch) PutJournalPage(generation, page uint64, changes []byte) {

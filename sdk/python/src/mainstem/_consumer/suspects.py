@@ -6,8 +6,8 @@ _STREAMS_MAX = 10_000
 class Suspects:
     """Has a range of suspect messages for each stream, by its key prefix.
 
-    A range outlasts its lease, because a retry delay or the end of a time slice can interrupt the search. Another worker
-    starts its own.
+    A range outlasts its lease, because a retry delay or the end of a time slice can interrupt the search. Another
+    worker starts its own.
     """
 
     def __init__(self) -> None:
