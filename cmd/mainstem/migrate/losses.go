@@ -29,7 +29,7 @@ const (
 	lostPolicy  Loss = "has another lifetime or retention than its copy, and the target has refused the change; " +
 		"use `mainstem stream update`"
 	otherPolicy Loss = "keeps its lifetime and retention on the target, although its original has others; " +
-		"compare them with `mainstem stream show`, and change them with `mainstem stream update`"
+		"`mainstem stream show` prints them; if they are too short, extend them with `mainstem stream update`"
 )
 
 // Losses warns of the first stream with each kind of Loss. It is safe for concurrent use. A nil *Losses is silent.
