@@ -118,7 +118,7 @@ func (ts *temporaries) writeChanged(b *storage.Batch) {
 	ts.changed = ts.changed[:0]
 }
 
-// emptySlot gives a key of its own to each producer whose last append is in one of ts.pages.
+// emptySlot gives a key of its own to each producer whose last append is in the page of this slot.
 func (ts *temporaries) emptySlot(slot uint64, b *storage.Batch) {
 	for _, p := range ts.pages[slot] {
 		if p.page != 0 && p.page%storage.JournalPages == slot {

@@ -74,8 +74,8 @@ func TestRecordedFrameworksWork(t *testing.T) {
 }
 
 func TestReadersGetTheWillOfAKilledWriter(t *testing.T) {
-	const lease = 5 * time.Second // of the examples
 	tiers.Require(t, tiers.Release)
+	const lease = 5 * time.Second // of the examples
 	harness.Parallel(t, harness.Busy)
 	s := startBehindHAProxy(t)
 	for name, p := range map[string]program{

@@ -64,26 +64,28 @@ func (s Stream) complete(ctx context.Context, target *client.Client, permit func
 	}
 	if end.Closed { // The labels of an earlier copy can describe a writer that has ended since.
 		end.Labels = labelChange(c.existing.Labels, withChange(s.Options.Labels, end.Labels))
-	} else if c.existing.Labels == "" && s.Options.Labels != "" {
+		err = change(func() error { return s.closeExisting(ctx, target, end, c.targetOffset) })
+		return c.targetOffset, isIncomplete, err
+	}
+	s.comparePolicy(c.existing)
+	if c.existing.Labels == "" && s.Options.Labels != "" {
 		err = change(func() error {
 			_, err := target.SetLabels(ctx, s.Name, s.Options.Labels)
 			return err
 		})
 	}
-	if err == nil && end.Closed {
-		err = change(func() error {
-			if err := end.close(ctx, target, s.Name, c.targetOffset, s.Losses); err != nil {
-				return err
-			}
-			if closed, err := target.Head(ctx, s.Name); err == nil { // The close can have replaced the lifetime.
-				s.comparePolicy(closed)
-			}
-			return nil
-		})
-	} else {
-		s.comparePolicy(c.existing)
-	}
 	return c.targetOffset, isIncomplete, err
+}
+
+// closeExisting compares the policy only after the close, which can replace the lifetime.
+func (s Stream) closeExisting(ctx context.Context, target *client.Client, end End, tail string) error {
+	if err := end.close(ctx, target, s.Name, tail, s.Losses); err != nil {
+		return err
+	}
+	if closed, err := target.Head(ctx, s.Name); err == nil { // The copy is complete in any case.
+		s.comparePolicy(closed)
+	}
+	return nil
 }
 
 // comparePolicy warns if an existing stream expires or is trimmed differently from s.
