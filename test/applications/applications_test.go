@@ -1,7 +1,6 @@
 package applications
 
 import (
-	"context"
 	"crypto/ed25519"
 	"crypto/x509"
 	"encoding/json"
@@ -111,19 +110,17 @@ func runApplication(t *testing.T, program string, line []string) string {
 	node.Start()
 	node.WaitReady()
 
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Limit(3*time.Minute))
-	defer cancel()
 	var stderr strings.Builder
-	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
+	cmd := exec.Command(line[0], line[1:]...)
 	cmd.Dir, cmd.Stderr = dir, &stderr
 	cmd.Env = append(os.Environ(), "DS_URL="+node.URL(), "PATH="+dir+":"+os.Getenv("PATH"),
 		"DS_TOKEN="+strings.TrimSpace(readFile(t, filepath.Join(dir, "backend.key"))))
 	t.Cleanup(func() { harness.PrintOnFailure(t, "the application", stderr.String()) })
-	output, err := cmd.Output()
+	output, err := harness.OutputOfSteps(cmd, harness.Limit(time.Minute))
 	if err != nil {
 		t.Fatalf("the application has not reached its end: %v\n%s", err, output)
 	}
-	return string(output)
+	return output
 }
 
 func writeKeyPair(t *testing.T, dir string) {
