@@ -201,6 +201,18 @@ func (c *Listener) Active() int {
 	return c.active
 }
 
+// CloseUnused closes the connections that have not sent a request yet, such as the spare ones of a client's pool. It is a hook
+// for RegisterOnShutdown: http.Server.Shutdown would wait five seconds for them, and then still drop their requests.
+func (c *Listener) CloseUnused() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for tracked := range c.conns.all() {
+		if tracked.state == http.StateNew {
+			_ = tracked.TCPConn.Close() // net/http closes it again
+		}
+	}
+}
+
 // setState changes the state of a connection. The caller holds mu.
 func (c *Listener) setState(tracked *conn, s http.ConnState) {
 	if tracked.removed {

@@ -2,6 +2,7 @@ package connlimit
 
 import (
 	"container/heap"
+	"iter"
 	"net/netip"
 )
 
@@ -74,6 +75,19 @@ func (r *replaceable) next() *conn {
 		return nil
 	}
 	return r.byMost[0].oldest
+}
+
+// all yields the replaceable connections.
+func (r *replaceable) all() iter.Seq[*conn] {
+	return func(yield func(*conn) bool) {
+		for _, a := range r.byMost {
+			for c := a.oldest; c != nil; c = c.position.newer {
+				if !yield(c) {
+					return
+				}
+			}
+		}
+	}
 }
 
 func (a *addrConns) enqueue(c *conn, since uint64) {

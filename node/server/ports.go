@@ -168,7 +168,7 @@ func (s *server) adminConnConfig() connlimit.Config {
 
 // httpServer returns a server with the limits of all ports.
 func httpServer(c settings.Server, h http.Handler, conns *connlimit.Listener, log *slog.Logger) *http.Server {
-	return &http.Server{
+	server := &http.Server{
 		Handler:           body.LimitTime(h, c.ReadBodyTimeout),
 		ReadHeaderTimeout: c.ReadHeaderTimeout,
 		IdleTimeout:       c.IdleTimeout,
@@ -181,6 +181,8 @@ func httpServer(c settings.Server, h http.Handler, conns *connlimit.Listener, lo
 		},
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug), // of connections that clients abort
 	}
+	server.RegisterOnShutdown(conns.CloseUnused)
+	return server
 }
 
 // installFastPath lets small appends reach the handler of the client port without net/http.
