@@ -59,12 +59,12 @@ func newTarget(t *testing.T, nodes int, wrap ...string) *target {
 	return s
 }
 
-// newCluster is harness.NewCluster for nodes under load. The time limit of a write depends on the speed of the machine,
-// so only the soak keeps its default. Beside other suites, a node can get less than a tenth of a processor.
+// newCluster is harness.NewCluster for nodes under load. The time limits of writes and reads measure the machine, so
+// only the soak keeps their defaults. Beside other suites, a node can get less than a tenth of a processor.
 func newCluster(t *testing.T, nodes int, args ...string) *harness.Cluster {
 	t.Helper()
 	if !tiers.Includes(tiers.Soak) {
-		args = append(args, "--submit-timeout", patience.String())
+		args = append(args, "--submit-timeout", patience.String(), "--no-leader-grace", patience.String())
 	}
 	return harness.NewCluster(t, nodes, args...)
 }
