@@ -11,12 +11,14 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/tiers"
 	"mainstem/test/writers"
 )
 
 // TestChangePeerTLS changes TLS between nodes on a running cluster, from off to required and back,
 // with a restart of each node for each step. No append can fail.
 func TestChangePeerTLS(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	c, token := newClusterWithToken(t)
 	c.Start()

@@ -24,6 +24,7 @@ func adminTokenOf(t *testing.T, n *harness.Node) string {
 }
 
 func TestTopNamesOneOfManyDevices(t *testing.T) {
+	tiers.Require(t, tiers.Release)
 	harness.Parallel(t, harness.Waiting)
 	const devices = 5000
 	var keys, entries []string
