@@ -11,28 +11,32 @@ quick() {
   lane 0 e2e manual
 }
 
-# The first steps of ci and release. The linter has the lowest priority, and uses the time in which tests wait for timers.
+# The tiers ci and release run in phases. More suites at once would not end sooner: waiting nodes and polling tests use
+# CPU time as long as they run, and starved nodes miss their timeouts. The linters have the lowest priority, and use the
+# time in which tests wait for timers.
 begin() {
-  lane 19 check-go
   lane 0 conformance
   wait $! # It renews TTLs with only half a second to spare, so it must not compete with the other suites.
   lane 3 sim
   lane 0 go
   wait $! # Unit tests have shorter time limits than end-to-end tests.
+  lane 19 check-go # Any earlier, it would compile the same packages beside the suite go.
 }
 
 # The end-to-end suites can all start at once, because they share the slots of harness.Parallel.
 end_to_end() {
-  for suite in e2e clients fsyncs subscriptions manual promises applications apps attack chaos; do lane 3 $suite; done
+  for suite in e2e clients fsyncs subscriptions manual promises applications apps attack chaos; do lane 0 $suite; done
 }
 
 ci() {
+  lane 19 check-js check-python # These use one core, so they must not finish last.
   begin
-  lane 0 js chart monitor
-  lane 0 python
-  end_to_end
   lane 0 race bench
-  lane 3 check-js check-python # These use one core, so they must not finish last.
+  lane 0 js chart monitor
+  local js=$!
+  lane 0 python
+  wait $js $!
+  end_to_end
 }
 
 release() {
@@ -43,8 +47,8 @@ release() {
   wait
   lane 0 python python-versions
   end_to_end
-  lane 3 s3
-  lane 3 check-js check-python
+  lane 0 s3
+  lane 19 check-js check-python
 }
 
 # Starts suites in the background, one after another. A suite leaves the directory `open` only when it has passed.
