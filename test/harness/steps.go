@@ -22,9 +22,9 @@ func OutputOfSteps(cmd *exec.Cmd, limit time.Duration) (string, error) {
 	if err := cmd.Start(); err != nil {
 		return "", err
 	}
-	output, err := readSteps(pipe, limit, func() {
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // The program may have ended already.
-	})
+	kill := func() { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // The program may have ended already.
+	output, err := readSteps(pipe, limit, kill)
+	defer time.AfterFunc(limit, kill).Stop() // The exit is the last step. Wait also waits for children that share the stderr pipe.
 	return output, cmp.Or(err, cmd.Wait())
 }
 

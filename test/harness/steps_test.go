@@ -47,4 +47,7 @@ func TestOutputOfStepsReportsAFailureAndAHang(t *testing.T) {
 	if err == nil || err.Error() != "no step ended within 100ms" {
 		t.Errorf("a hang: got %v", err)
 	}
+	if _, err = OutputOfSteps(exec.Command("sh", "-c", "exec sleep 86400 >&-"), 100*time.Millisecond); err == nil {
+		t.Error("a hang after the end of the output has no error")
+	}
 }
