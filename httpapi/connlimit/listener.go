@@ -194,7 +194,7 @@ func (c *Listener) ConnContext(ctx context.Context, nc net.Conn) context.Context
 }
 
 // Active returns the number of connections that serve a request or may receive one at any moment.
-// http.Server.Shutdown drops a request that arrives after the call.
+// http.Server.Shutdown drops an HTTP/1 request that arrives after the call.
 func (c *Listener) Active() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -202,7 +202,7 @@ func (c *Listener) Active() int {
 }
 
 // CloseUnused closes the connections that have not sent a request yet, such as the spare ones of a client's pool. It is a hook
-// for RegisterOnShutdown: http.Server.Shutdown would wait five seconds for them, and then still drop their requests.
+// for RegisterOnShutdown: http.Server.Shutdown would wait five seconds for them, and then still drop an HTTP/1 request.
 func (c *Listener) CloseUnused() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
