@@ -11,9 +11,7 @@ quick() {
   lane 0 e2e manual
 }
 
-# The tiers ci and release run in phases. More suites at once would not end sooner: waiting nodes and polling tests use
-# CPU time as long as they run, and starved nodes miss their timeouts. The linters have the lowest priority, and use the
-# time in which tests wait for timers.
+# The first steps of ci and release. The linter has the lowest priority, and uses the time in which tests wait for timers.
 begin() {
   lane 0 conformance
   wait $! # It renews TTLs with only half a second to spare, so it must not compete with the other suites.
@@ -24,10 +22,12 @@ begin() {
 }
 
 # The end-to-end suites can all start at once, because they share the slots of harness.Parallel.
-end_to_end() {
-  for suite in e2e clients fsyncs subscriptions manual promises applications apps attack chaos; do lane 0 $suite; done
+end_to_end() { # NICENESS
+  for suite in e2e clients fsyncs subscriptions manual promises applications apps attack chaos; do lane "$1" $suite; done
 }
 
+# More suites at once would not end sooner. Waiting nodes and polling tests use CPU time as long as they run, and starved
+# nodes miss their timeouts.
 ci() {
   lane 19 check-js check-python # These use one core, so they must not finish last.
   begin
@@ -36,7 +36,7 @@ ci() {
   local js=$!
   lane 0 python
   wait $js $!
-  end_to_end
+  end_to_end 0
 }
 
 release() {
@@ -46,9 +46,9 @@ release() {
   lane 0 dist js # These two write sdk/js/dist, which the others read.
   wait
   lane 0 python python-versions
-  end_to_end
-  lane 0 s3
-  lane 19 check-js check-python
+  end_to_end 3
+  lane 3 s3
+  lane 3 check-js check-python
 }
 
 # Starts suites in the background, one after another. A suite leaves the directory `open` only when it has passed.
