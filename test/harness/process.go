@@ -35,9 +35,14 @@ func StartProcess(logPath string, env []string, program string, args ...string) 
 	cmd := exec.Command(program, args...)
 	cmd.Stdout, cmd.Stderr = out, out
 	cmd.Env = append(os.Environ(), env...)
+	return startCommand(cmd)
+}
+
+// startCommand starts a command in its own process group, which also ends after Ctrl-C.
+func startCommand(cmd *exec.Cmd) (*Process, error) {
 	cmd.SysProcAttr = OwnGroup()
 	if err := cmd.Start(); err != nil {
-		return nil, fmt.Errorf("start %s: %w", program, err)
+		return nil, fmt.Errorf("start %s: %w", cmd.Args[0], err)
 	}
 	p := &Process{cmd: cmd, done: make(chan struct{})}
 	go p.wait()

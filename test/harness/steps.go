@@ -2,38 +2,46 @@ package harness
 
 import (
 	"bufio"
-	"cmp"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
 	"strings"
-	"syscall"
 	"time"
 )
 
 // OutputOfSteps runs a program that prints a line after each of its steps, and returns its standard output. It kills the
 // program and its children if one step takes longer than the limit. A limit for the whole run would measure the machine.
 func OutputOfSteps(cmd *exec.Cmd, limit time.Duration) (string, error) {
-	cmd.SysProcAttr = OwnGroup()
-	pipe, err := cmd.StdoutPipe()
+	r, w, err := os.Pipe()
 	if err != nil {
 		return "", err
 	}
-	if err := cmd.Start(); err != nil {
+	defer r.Close()
+	cmd.Stdout = w
+	p, err := startCommand(cmd)
+	w.Close() // The process has its own descriptor.
+	if err != nil {
 		return "", err
 	}
-	kill := func() { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // The program may have ended already.
-	output, err := readSteps(pipe, limit, kill)
-	defer time.AfterFunc(limit, kill).Stop() // The exit is the last step. Wait also waits for children that share the stderr pipe.
-	return output, cmp.Or(err, cmd.Wait())
+	defer p.Kill()
+	output, err := readSteps(r, limit, func() { r.Close() })
+	if err != nil {
+		return output, err
+	}
+	code, err := p.Wait(limit) // The exit is the last step.
+	if code != 0 {
+		err = &exec.ExitError{ProcessState: cmd.ProcessState}
+	}
+	return output, err
 }
 
-// readSteps reads to the end. If no line arrives within the limit, it calls kill, which must end the input.
-func readSteps(r io.Reader, limit time.Duration, kill func()) (string, error) {
+// readSteps reads to the end. If no line arrives within the limit, it calls abort, which must end the input.
+func readSteps(r io.Reader, limit time.Duration, abort func()) (string, error) {
 	var output strings.Builder
 	lines := bufio.NewReader(r)
 	for {
-		timer := time.AfterFunc(limit, kill)
+		timer := time.AfterFunc(limit, abort)
 		line, err := lines.ReadString('\n')
 		output.WriteString(line)
 		switch {

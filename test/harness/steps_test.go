@@ -42,8 +42,10 @@ func TestOutputOfStepsReportsAFailureAndAHang(t *testing.T) {
 	if output != "one\n" || err == nil || err.Error() != "exit status 3" {
 		t.Errorf("a failure: got %q, %v", output, err)
 	}
-	// The child keeps the pipe open, so this returns only if the child is killed too.
-	_, err = OutputOfSteps(exec.Command("sh", "-c", "sleep 86400 & wait"), 100*time.Millisecond)
+	// The child keeps the pipe of the errors open, so this returns only if the child is killed too.
+	parent := exec.Command("sh", "-c", "sleep 86400 & wait")
+	parent.Stderr = io.Discard
+	_, err = OutputOfSteps(parent, 100*time.Millisecond)
 	if err == nil || err.Error() != "no step ended within 100ms" {
 		t.Errorf("a hang: got %v", err)
 	}
